@@ -6,9 +6,9 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { CommandTable } from '../src/commands/table.ts';
-import { allCommands } from '../src/server/all-commands.ts';
 import { globMatchesText } from '../src/util/glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
+import { commandsOfNode } from './support/node-commands.ts';
 
 const DOCUMENTS = ['search', 'json', 'vectors'];
 const DATA = ['repl', 'keyspace', 'engine', 'cluster', ...DOCUMENTS];
@@ -300,5 +300,5 @@ void test('every file under src/ is reached from main.ts or the client module, o
 });
 
 void test('every row of the command table says what it must', () => {
-  assert.ok(new CommandTable(allCommands(new CommandRunner().server)).rows.length > 200);
+  assert.ok(new CommandTable(commandsOfNode(new CommandRunner().server)).rows.length > 200);
 });

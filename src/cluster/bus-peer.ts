@@ -46,11 +46,12 @@ import {
   smoothed,
   UNHEALTHY_MS,
 } from './bus-silence.ts';
-import { type CapabilitySet, inferCapabilities, RELEASE_PROBE } from './capabilities.ts';
+import type { CapabilitySet } from './capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { PeerDelays, TimedPeer } from './peer-delays.ts';
 import { PeerTiming } from './peer-timing.ts';
 import { decodePingNews, encodePingNews, NO_NEWS } from './ping-news.ts';
+import { inferCapabilities, RELEASE_PROBE } from './release-probe.ts';
 import type { NodeName } from './swim-message.ts';
 import { type Preface, Prefaces } from './bus-prefaces.ts';
 

@@ -5,13 +5,8 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { textOf } from '../util/bytes.ts';
-import type { BusOutcome } from './bus-core.ts';
-import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-
-/** The releases, oldest first. `next` is the one being built. */
-const RELEASES = ['967697f', 'f7e18b6', '9acbb08', '53a3ffc2', 'next'] as const;
-export type Release = (typeof RELEASES)[number];
+import { FAMILY_FEATURES } from '../schema/family-formats.ts';
+import { RELEASES, type Release } from '../schema/releases.ts';
 
 /** Each capability, with the first release that has it. The names are sent to peers, so they never change. */
 const FIRST_RELEASE = {
@@ -79,18 +74,8 @@ const FIRST_RELEASE = {
   'index-options': '53a3ffc2',
   /** Stores search indexes as segments, and answers with tables of their values: keyspace/segments/. */
   'search-segments': '53a3ffc2',
-  /** Stores time series, and the index of their labels: commands/time-series/. */
-  'time-series': '53a3ffc2',
-  /** Stores arrays: commands/arrays/. */
-  arrays: '53a3ffc2',
-  /** Stores vector sets: commands/vector-sets/. */
-  'vector-sets': '53a3ffc2',
-  /** Stores filters and sketches: commands/sketches/. */
-  sketches: '53a3ffc2',
   /** Tells the members of its `preserve-downgrade`, and respects theirs: repl/topology/downgrade-holds.ts. */
   'downgrade-holds': 'next',
-  /** Stores times from 2^53 on in time series: commands/time-series/stored-time.ts. */
-  'wide-timestamps': 'next',
   /** Answers COUNT_SUMS (repl/replica/client-lists.ts), and bounds the work of a LIST without tombstones. */
   'count-sums': 'next',
   /** Answers QUORUM_READ: repl/coordinator/read-message.ts. */
@@ -107,6 +92,7 @@ const FIRST_RELEASE = {
   'moving-leases': 'next',
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
   hedging: 'next',
+  ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 
 export type Capability = keyof typeof FIRST_RELEASE;
@@ -128,11 +114,7 @@ export const FEATURES = [
   'change-feed',
   'index-options',
   'search-segments',
-  'time-series',
-  'arrays',
-  'vector-sets',
-  'sketches',
-  'wide-timestamps',
+  ...(Object.keys(FAMILY_FEATURES) as (keyof typeof FAMILY_FEATURES)[]),
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];
 
@@ -164,18 +146,3 @@ export function digestOf(capabilities: CapabilitySet): string {
 }
 
 export const OWN_DIGEST = digestOf(OWN_CAPABILITIES);
-
-/** Releases 967697f and f7e18b6 announce nothing. Only the second knows this method, which tells them apart. */
-export const RELEASE_PROBE = busMethod.TAKES_DIRECT;
-
-/**
- * Infers the set of a peer that announced none, from the outcome of RELEASE_PROBE. Returns undefined if the outcome
- * proves nothing, for example because the peer was busy or still belonged to another cluster.
- */
-export function inferCapabilities(outcome: BusOutcome): CapabilitySet | undefined {
-  if (outcome.kind !== 'answered') return undefined;
-  const { method, payload } = outcome.message;
-  if (method === METHOD_ANSWERED) return capabilitiesOf('f7e18b6');
-  const isUnknownMethod = method === METHOD_FAILED && textOf(payload) === `this node knows no method ${RELEASE_PROBE}`;
-  return isUnknownMethod ? capabilitiesOf('967697f') : undefined;
-}

@@ -4,7 +4,8 @@
  * table, and peers.ts sends and serves them.
  */
 
-import type { Capability, Release } from './capabilities.ts';
+import type { Release } from '../schema/releases.ts';
+import type { Capability } from './capabilities.ts';
 import type { Priority } from './frame.ts';
 import type { Codec } from './wire.ts';
 

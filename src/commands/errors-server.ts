@@ -14,3 +14,5 @@ export const PROTECTED_MODE =
   "3) If you started the server manually just for testing, restart it with the '--protected-mode no' option. " +
   '4) Setup a an authentication password for the default user. ' +
   'NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.';
+
+export const RESTORING = 'LOADING Kvorum is restoring a backup';

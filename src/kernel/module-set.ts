@@ -8,8 +8,8 @@ import { CommandError } from '../commands/errors.ts';
 import type { ErrorReply } from '../commands/reply.ts';
 import type { Client, AnyCommand } from '../run/client.ts';
 import type { ModuleServices } from '../run/node-services.ts';
+import type { ModuleCommands } from '../server/all-commands.ts';
 import type { Metric } from '../server/metrics/exposition.ts';
-import type { ServerCommand } from '../server/server-command.ts';
 import { assert } from '../util/assert.ts';
 import type { Kernel } from './kernel.ts';
 import type { Module, Duties } from './module.ts';
@@ -33,6 +33,7 @@ export function inOrderOfNeeds(modules: readonly Module[]): Module[] {
 export class ModuleSet implements ModuleServices {
   readonly sections: ModuleServices['sections'][number][] = [];
   private readonly modules: readonly Module[];
+  private readonly loaded = new Map<Module, unknown>();
   private readonly created = new Map<Module, Duties>();
   private readonly jobs = new Map<Module, JobGroup>();
   private readonly gates: NonNullable<Duties['gate']>[] = [];
@@ -43,13 +44,19 @@ export class ModuleSet implements ModuleServices {
   }
 
   /** Every node has the commands of all modules, so that access rules and clients see the same table everywhere. */
-  commands(): ServerCommand[] {
-    return this.modules.flatMap((module) =>
+  commands(): ModuleCommands {
+    const aboutServer = this.modules.flatMap((module) =>
       module.commands(() => {
         if (!this.created.has(module)) throw new CommandError(NO_CLUSTER);
         return this.created.get(module);
       }),
     );
+    return { aboutServer, onData: this.modules.flatMap(({ dataCommands }) => dataCommands) };
+  }
+
+  /** `attempt` calls each module's `load`. */
+  async load(attempt: (load: NonNullable<Module['load']>) => Promise<unknown>): Promise<void> {
+    for (const module of this.modules) if (module.load) this.loaded.set(module, await attempt(module.load));
   }
 
   /** Returns undefined if this node does not have the module. */
@@ -69,7 +76,9 @@ export class ModuleSet implements ModuleServices {
     const needed = Object.fromEntries(Object.entries(needs).map(([as, other]) => [as, this.created.get(other)]));
     const jobs = new JobGroup(kernel.scheduler);
     this.jobs.set(module, jobs);
-    const duties = jobs.hold(() => module.create({ ...kernel, env: { ...kernel.env, jobs }, jobs }, needed));
+    const duties = jobs.hold(() =>
+      module.create({ ...kernel, env: { ...kernel.env, jobs }, jobs }, needed, this.loaded.get(module)),
+    );
     this.created.set(module, duties);
     const served = [...kernel.peers.served].slice(servedBefore);
     for (const each of served) assert(methods.includes(each), `the module ${name} lists its method ${each.name}`);
@@ -79,10 +88,10 @@ export class ModuleSet implements ModuleServices {
   }
 
   /** Runs one step of the start. A node that has begun to shut down meanwhile starts nothing more. */
-  async begin(step: 'start' | 'ready'): Promise<void> {
+  async begin(step: 'prepare' | 'start' | 'ready'): Promise<void> {
     for (const [module, duties] of this.created) {
       if (!this.isDraining) await duties[step]?.();
-      if (!this.isDraining) this.jobs.get(module)?.release();
+      if (!this.isDraining && step === 'start') this.jobs.get(module)?.release();
     }
   }
 

@@ -11,6 +11,7 @@ import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import { slotOfHead } from '../keyspace/rows/row-key.ts';
 import type { Hlc } from '../keyspace/versions/hlc.ts';
 import type { CentreStatus, LinkControl } from '../run/link-control.ts';
+import type { LinkedRows } from '../run/linked/linked-rows.ts';
 import type { Server } from '../run/server-state.ts';
 import { latin1 } from '../util/bytes.ts';
 import { type Beat, type CentreRecord, NO_BEAT, type Peer, withPeer } from './centre-record.ts';
@@ -56,6 +57,7 @@ const CLEARED_PER_TICK = 1_024;
 
 export interface LinksOptions {
   readonly server: Server;
+  readonly rows: LinkedRows;
   readonly state: KeyspaceState;
   readonly site: Site;
   readonly hlc: Hlc;
@@ -80,8 +82,8 @@ export class Links implements LinkControl {
   private lastFailure = '';
 
   constructor(options: LinksOptions) {
-    const { server, state, site, hlc } = options;
-    const { env, keyspace, config, linkedRows: rows } = server;
+    const { server, rows, state, site, hlc } = options;
+    const { env, keyspace, config } = server;
     const records = new RecordStore(server, site);
     const unsent = new UnsentRows({ store: keyspace.store, timers: env.timers, rows });
     this.deps = {
@@ -255,6 +257,10 @@ export class Links implements LinkControl {
     for (let slot = 0; silent.size > 0 && slot < SLOT_COUNT; slot++)
       isComplete &&= !silent.has(site.coordinatorOf(slot));
     return { shares, isComplete };
+  }
+
+  sweep(): Promise<boolean> {
+    return this.deps.rows.sweeper.sweep();
   }
 
   forgetRecord(): void {

@@ -1,10 +1,12 @@
 /** The links of this centre to others. */
 
+import { linkRowCommands } from '../commands/linked/link-commands.ts';
 import { defineModule } from '../kernel/module.ts';
 import { linkTls } from '../kernel/tls.ts';
 import { memberModule } from '../modules/member/module.ts';
 import { replicaModule } from '../modules/replica/module.ts';
 import { runnerModule } from '../modules/runner/module.ts';
+import { LinkedRows } from '../run/linked/linked-rows.ts';
 import { LINK_CONTROL } from '../run/node-services.ts';
 import { linkCommands } from './link-commands.ts';
 import { linkFields, linkMetrics } from './link-info.ts';
@@ -24,10 +26,12 @@ export const linksModule = defineModule({
       replica &&
       runner && { keeper: cluster.keeper, peers, replica: replica.replica, run: runner.runner };
     const site = new NodeSite(server, hlc, shared);
-    const links = new Links({ server, state, site, hlc, tls: () => linkTls(config, env.disk) });
+    const rows = new LinkedRows(server);
+    const links = new Links({ server, rows, state, site, hlc, tls: () => linkTls(config, env.disk) });
     hooks.provide(LINK_CONTROL, links);
     links.serve(peers);
     return {
+      rows,
       ready: () => links.start(),
       stop: () => links.stop(),
       info: () => linkFields(server),
@@ -35,4 +39,5 @@ export const linksModule = defineModule({
     };
   },
   commands: () => linkCommands,
+  dataCommands: linkRowCommands,
 });

@@ -5,10 +5,10 @@
  * Invariant: the copy only moves forward, unless the restore of a backup has replaced the record. On a single node it is fsynced before anything else sees it.
  */
 
+import { RESTORING } from '../commands/errors-server.ts';
 import { CommandError } from '../commands/errors.ts';
 import { NOT_JOINED } from '../commands/errors-cluster.ts';
 import { enableFeature } from '../commands/features.ts';
-import { RESTORING } from '../run/restore/node-restore.ts';
 import type { Server } from '../run/server-state.ts';
 import { must } from '../util/assert.ts';
 import { equalBytes } from '../util/bytes.ts';

@@ -19,7 +19,6 @@ export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
 export function applyMemoryPlan({ config, keyspace, machine, memoryPlan: plan }: Server): void {
   const shards = machine.shard?.count ?? 1;
   keyspace.cells.maxBytes = plan.otherCacheBytes;
-  keyspace.indexes.upkeep.setMemory(plan.otherCacheBytes);
   config.showDerived('memory-budget', shards * plan.budgetBytes);
   config.showDerived('memtable-size', shards * plan.memtableBytes);
   config.showDerived('block-cache-size', shards * plan.blockCacheBytes);

@@ -15,14 +15,13 @@ import { coordinatorModule } from '../modules/coordinator/module.ts';
 import { changesModule } from '../modules/changes/module.ts';
 import { deletionsModule } from '../modules/deletions/module.ts';
 import { eventualModule } from '../modules/eventual/module.ts';
-import { clusterEvictionModule } from '../modules/eviction/cluster-module.ts';
-import { evictionModule } from '../modules/eviction/module.ts';
+import { clusterEvictionModule, evictionModule, evictorModule } from '../modules/eviction/module.ts';
 import { expiryModule } from '../modules/expiry/module.ts';
 import { feedsModule } from '../modules/feeds/module.ts';
 import { followingModule } from '../modules/following/module.ts';
 import { handoffModule } from '../modules/handoff/module.ts';
 import { historyModule } from '../modules/history/module.ts';
-import { indexesModule } from '../modules/indexes/module.ts';
+import { searchModule } from '../modules/indexes/module.ts';
 import { largeStoreModule } from '../modules/large-store/module.ts';
 import { largeValuesModule } from '../modules/large-values/module.ts';
 import { leasesModule } from '../modules/leases/module.ts';
@@ -43,7 +42,8 @@ import { replicaModule } from '../modules/replica/module.ts';
 import { restoreModule } from '../modules/restore/module.ts';
 import { rollbackModule } from '../modules/rollback/module.ts';
 import { runnerModule } from '../modules/runner/module.ts';
-import { searchModule } from '../modules/search/module.ts';
+import { savesModule } from '../modules/saves/module.ts';
+import { clusterSearchModule } from '../modules/search/module.ts';
 import { seriesLabelsModule } from '../modules/series-labels/module.ts';
 import { temporaryIndexesModule } from '../modules/temporary-indexes/module.ts';
 import { shardReachModule } from '../modules/shard-reach/module.ts';
@@ -54,13 +54,13 @@ import { transferModule } from '../transfer/module.ts';
 
 export const MODULES: readonly Module[] = [
   historyModule,
-  // It marks the WAL before any later module can write a row.
   archiveModule,
   accessModule,
   backgroundModule,
   backupsModule,
+  savesModule,
   largeStoreModule,
-  indexesModule,
+  searchModule,
   feedsModule,
   replicaModule,
   rollbackModule,
@@ -82,7 +82,7 @@ export const MODULES: readonly Module[] = [
   pubsubModule,
   machineEventsModule,
   emulationModule,
-  searchModule,
+  clusterSearchModule,
   seriesLabelsModule,
   orderModule,
   temporaryIndexesModule,
@@ -97,6 +97,7 @@ export const MODULES: readonly Module[] = [
   restoreModule,
   clusterEvictionModule,
   evictionModule,
+  evictorModule,
   expiryModule,
   deletionsModule,
   changesModule,

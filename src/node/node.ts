@@ -128,7 +128,7 @@ export class Node {
     const { server, dispatcher, modules, jobs, scheduler } = this;
     const { env, config, hooks } = server;
     const { engine, state, identity } = this.storage;
-    await loadKeyspace(this.storage, env.log);
+    await loadKeyspace(this.storage, server, modules);
     // Data that belongs to a cluster is served as part of it, whatever the configuration says.
     const isOwn = config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
     if (isOwn) await mergeUndelivered(server, engine, state);
@@ -162,6 +162,7 @@ export class Node {
     if (cluster !== undefined) hooks.provide(CLUSTER_PEERS, peers);
     hooks.provide(REPLICATION, cluster?.keeper ?? { isShared: false });
     modules.create({ ...local, peers, cluster });
+    await modules.begin('prepare');
     await modules.begin('start');
     // A node that has given up meanwhile may not have loaded its users.
     if (server.isClosing) return;

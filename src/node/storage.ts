@@ -8,8 +8,9 @@ import { Engine } from '../engine/engine.ts';
 import { type ManifestStore, FEATURES_VALUE } from '../engine/manifest/manifest.ts';
 import { type EngineOptions, RESERVED_MEMTABLES } from '../engine/options.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
-import type { Env, Log } from '../env/env.ts';
+import type { Env } from '../env/env.ts';
 import { type Identity, identify } from '../kernel/identity.ts';
+import type { ModuleSet } from '../kernel/module-set.ts';
 import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl-default.ts';
 import { Features } from '../keyspace/rows/features.ts';
 import { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -21,6 +22,7 @@ import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import type { Machine } from '../run/machine.ts';
+import type { Server } from '../run/server-state.ts';
 import { utf8 } from '../util/bytes.ts';
 import { hook, Hooks } from '../util/hooks.ts';
 import { engineMemory } from './memory.ts';
@@ -103,11 +105,15 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   }
 }
 
-/** Loads the indexes, and counts the rows again if a repair has lost records. */
-export async function loadKeyspace({ engine, state, keyspace }: NodeStorage, log: Log): Promise<void> {
-  await mending(engine, log, () => keyspace.indexes.load(mustRecount(engine)));
+/** Loads what is derived from the rows, and counts the rows again if a repair has lost records. */
+export async function loadKeyspace(
+  { engine, state, keyspace }: NodeStorage,
+  server: Server,
+  modules: ModuleSet,
+): Promise<void> {
+  const { log } = server.env;
+  await modules.load((load) => mending(engine, log, () => load(server, { hasLostRecords: mustRecount(engine) })));
   await mending(engine, log, () => keyspace.order.load());
-  await mending(engine, log, () => keyspace.changeLog.load());
   if (!mustRecount(engine)) return;
   state.order?.rebuild();
   state.changes?.markIncomplete();

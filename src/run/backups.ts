@@ -19,6 +19,8 @@ import { sleep, type Env, type Timer } from '../env/env.ts';
 import type { RetainedTables, Store } from '../engine/store.ts';
 import { aclDefaultIn } from '../keyspace/rows/acl-default.ts';
 import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import type { SharedWrites } from './cluster/shared-rows.ts';
+import type { BackupControl } from './node-services.ts';
 import type { Pause } from './pause.ts';
 
 /** How long tables stay pinned without a request from the backup tool. */
@@ -28,14 +30,6 @@ export const LEASE_MS = 60_000;
 const POLL_MS = 1;
 
 const LAST_BACKUP = 'last-backup';
-
-/** Writes of this node's clients to rows shared with other nodes. */
-export interface SharedWrites {
-  /** Those that have begun and are not over. */
-  readonly underWay: number;
-  /** Transactions since the start. */
-  readonly transactions: number;
-}
 
 const NO_WRITES: SharedWrites = { underWay: 0, transactions: 0 };
 
@@ -66,13 +60,12 @@ export interface BackupsOptions {
   readonly store: Pick<Store, 'retainTables'>;
   readonly pause: Pick<Pause, 'hold' | 'release'>;
   readonly values: DurableValues;
+  mayLackWrites(): boolean;
   /** Returns undefined on a standalone node, where each write completes in the tick in which it begins. */
   sharedWrites(): SharedWrites | undefined;
 }
 
-export class Backups {
-  /** This node may have forgotten acknowledged writes, and has not got all of them back yet (recovery/slot-recovery.ts). */
-  mayLackWrites = false;
+export class Backups implements BackupControl {
   private readonly options: BackupsOptions;
   private readonly taken = new Map<string, Taken>();
   private heldSinceUs = 0;
@@ -85,7 +78,6 @@ export class Backups {
     this.options = options;
   }
 
-  /** The time of the newest successful backup that was reported to this node, in ms since 1970, or 0. */
   get lastMs(): number {
     const known = this.options.values.getValue(LAST_BACKUP);
     return known === undefined ? 0 : Number(Buffer.from(known).toString('latin1'));
@@ -149,7 +141,7 @@ export class Backups {
     const { env, store } = this.options;
     const name = Buffer.from(env.random.bytes(8)).toString('hex');
     const tables = store.retainTables();
-    const { mayLackWrites } = this;
+    const mayLackWrites = this.options.mayLackWrites();
     const { transactions } = this.shared;
     const progress = { takenMs: env.clock.wallMs(), bytes: 0, readBytes: 0 };
     const taken = { ...progress, tables, topology, policies, mayLackWrites, transactions, lease: this.lease(name) };

@@ -11,6 +11,7 @@
  * end) takes the slow path, with a copy of its arguments. So does a long-running script: see busy-script.ts.
  */
 
+import { INDEXED_DATABASE } from '../keyspace/rows/row-key.ts';
 import { pushAll } from '../util/arrays.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
@@ -23,12 +24,9 @@ import type { View } from '../keyspace/rows/view.ts';
 import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { Args } from '../commands/args.ts';
-import { INDEXED_DATABASE } from '../keyspace/indexes/local-indexes.ts';
 import { isNothing, BLOCKED_HOST } from './blocking/blocked-clients.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
-import type { ClusterDeps } from './cluster/cluster-deps.ts';
-import { type ClusterRunner, CLUSTER_RUNNER } from './cluster/cluster-runner.ts';
-import type { SoleReplica } from './cluster/sole-replica.ts';
+import { type ClusterDeps, ROUTER, type Router, type SolePath } from './cluster/router.ts';
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
 import { countHits, endExpired } from './hits.ts';
@@ -80,7 +78,7 @@ export class Dispatcher {
   private sequence = 0;
   /** The client whose command ran last. */
   private running: Client | undefined = undefined;
-  private readonly clusterHook: Hooked<ClusterRunner>;
+  private readonly clusterHook: Hooked<Router>;
   /**
    * When the previous command ended, which is taken as the start of this one to save a clock reading; 0: there is
    * none.
@@ -107,7 +105,7 @@ export class Dispatcher {
   };
 
   constructor(server: Server, rows: readonly AnyCommand[]) {
-    this.clusterHook = server.hooks.use(CLUSTER_RUNNER);
+    this.clusterHook = server.hooks.use(ROUTER);
     this.server = server;
     this.keyspace = server.keyspace;
     this.store = server.keyspace.store;
@@ -141,11 +139,11 @@ export class Dispatcher {
     });
   }
 
-  private get cluster(): ClusterRunner | undefined {
+  private get cluster(): Router | undefined {
     return this.clusterHook.provider;
   }
 
-  /** What a `ClusterRunner` needs from the dispatcher. */
+  /** What a `Router` needs from the dispatcher. */
   clusterDeps(): ClusterDeps {
     const { server, table } = this;
     return {
@@ -327,7 +325,7 @@ export class Dispatcher {
 
   /** Errors are replies, now and later. `undefined`: this node must run it on its own. */
   private startShared(
-    cluster: ClusterRunner,
+    cluster: Router,
     client: Client,
     command: AnyCommand,
     args: Args,
@@ -348,12 +346,7 @@ export class Dispatcher {
    * Like `runNow`, for a key of which this node is the only replica. If the command does not succeed within this tick,
    * it has no effect, and the result is the `Miss` or undefined. Its usual route then finds the same error, if any.
    */
-  private runAsSoleReplica(
-    sole: SoleReplica,
-    client: Client,
-    command: AnyCommand,
-    args: Args,
-  ): Reply | Miss | undefined {
+  private runAsSoleReplica(sole: SolePath, client: Client, command: AnyCommand, args: Args): Reply | Miss | undefined {
     const { server, view } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
     this.begin(view, command, client, this.wallMs(startUs));

@@ -3,6 +3,7 @@
 import type { Args } from '../commands/args.ts';
 import type { ErrorReply, Reply } from '../commands/reply.ts';
 import type { HostPort } from '../config/cluster-options.ts';
+import { hook } from '../util/hooks.ts';
 import type { AnyCommand, Client } from './client.ts';
 
 /** Worst first. `refused` needs the operator, whereas a link that is `down` comes back by itself. */
@@ -62,6 +63,8 @@ export interface LinkControl {
   forget(name: string): Promise<void>;
   pause(name: string, isPaused: boolean): Promise<void>;
   compare(): Promise<void>;
+  /** Removes some of the garbage of linked rows. Resolves to true if there may be more. */
+  sweep(): Promise<boolean>;
   /**
    * Must be called before the policies change. Rounds look at them only once a second, and would not notice one that
    * is removed and set again in between. The keys that were written without it would then never be sent.
@@ -76,3 +79,8 @@ export interface LinkControl {
   /** Like `status`, but covers only the keys that this node sends and receives. */
   ownStatus(): CentreStatus | undefined;
 }
+
+export type SweptSlots = (slot: number) => boolean;
+
+/** In a cluster, one replica of each slot sweeps it. */
+export const SWEPT_SLOTS = hook<SweptSlots>('swept slots', 'cluster');

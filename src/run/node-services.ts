@@ -6,14 +6,15 @@
 import type { Peers } from '../cluster/peers.ts';
 import type { Args } from '../commands/args.ts';
 import type { ErrorReply } from '../commands/reply.ts';
+import type { SavedIndex } from '../rdb/redisearch.ts';
 import type { RepairControl } from '../repl/repair/repair-control.ts';
 import { hook, type Hooks } from '../util/hooks.ts';
 import type { Client, AnyCommand } from './client.ts';
 import type { ClusterFacade } from './cluster/layout/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import type { SyncedCopies } from './cluster/synced-copies.ts';
+import type { EvictionControl, UseCounter } from './eviction-control.ts';
 import type { LinkControl } from './link-control.ts';
-import type { NodeRestore } from './restore/node-restore.ts';
 import type { TransferControl } from './transfer-control.ts';
 
 export interface ShutdownRequest {
@@ -33,11 +34,36 @@ export interface ModuleServices {
   readonly sections: readonly { readonly name: string; fields(): readonly (readonly [string, string | number])[] }[];
 }
 
+/** The definitions of the search indexes. */
+export interface IndexCatalog {
+  /** The timestamp of their last change, 0 if there are none, or undefined before this node has read them. */
+  stamp(): number | undefined;
+  /** Returns those that this node knows, in the form of an RDB file. */
+  saved(): SavedIndex[];
+  /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */
+  dropAll(): Promise<void>;
+}
+
+export interface BackupControl {
+  /** The time of the newest successful backup that was reported to this node, in ms since 1970, or 0. */
+  readonly lastMs: number;
+  /** Runs `action` now, or when writes resume if a backup is fixing its moment. */
+  afterMoment(action: () => void): void;
+}
+
+export interface RestoreState {
+  /** Whether a backup is being restored into this node. */
+  readonly isOn: boolean;
+}
+
+export const INDEX_CATALOG = hook<IndexCatalog>('index catalog', 'node');
+export const EVICTION_CONTROL = hook<EvictionControl>('eviction control', 'node');
+export const BACKUP_CONTROL = hook<BackupControl>('backup control', 'node');
 export const CLUSTER_FACADE = hook<ClusterFacade>('cluster facade', 'cluster');
 export const CLUSTER_PEERS = hook<Peers>('cluster peers', 'cluster');
 export const SHARED_ROWS = hook<SharedRows>('shared rows', 'cluster');
 export const REPAIR_CONTROL = hook<RepairControl>('repair control', 'cluster');
-export const NODE_RESTORE = hook<NodeRestore>('node restore', 'cluster');
+export const NODE_RESTORE = hook<RestoreState>('node restore', 'cluster');
 export const SYNCED_COPIES = hook<SyncedCopies>('synced copies', 'cluster');
 export const TRANSFER_CONTROL = hook<TransferControl>('transfer control', 'node');
 export const LINK_CONTROL = hook<LinkControl>('link control', 'node');
@@ -47,6 +73,9 @@ export const SHUTDOWN = hook<Shutdown>('shutdown', 'node');
 
 function useAll(hooks: Hooks) {
   return {
+    indexCatalog: hooks.later(INDEX_CATALOG),
+    eviction: hooks.later(EVICTION_CONTROL),
+    backups: hooks.later(BACKUP_CONTROL),
     cluster: hooks.use(CLUSTER_FACADE),
     peers: hooks.use(CLUSTER_PEERS),
     rows: hooks.use(SHARED_ROWS),
@@ -70,6 +99,22 @@ export class NodeServices {
     this.hooked = useAll(hooks);
   }
 
+  get indexCatalog(): IndexCatalog {
+    return this.hooked.indexCatalog();
+  }
+
+  get eviction(): EvictionControl {
+    return this.hooked.eviction();
+  }
+
+  get keyUses(): UseCounter {
+    return this.eviction.keyUses;
+  }
+
+  get backups(): BackupControl {
+    return this.hooked.backups();
+  }
+
   /** This node's part in its cluster. */
   get cluster(): ClusterFacade | undefined {
     return this.hooked.cluster.provider;
@@ -89,7 +134,7 @@ export class NodeServices {
     return this.hooked.repair.provider;
   }
 
-  get restore(): NodeRestore | undefined {
+  get restore(): RestoreState | undefined {
     return this.hooked.restore.provider;
   }
 

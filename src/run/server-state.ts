@@ -6,7 +6,7 @@ import { Config } from '../config/config.ts';
 import type { Env } from '../env/env.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { type DurableValues, PassingValues } from '../cluster/durable-values.ts';
-import { Backups } from './backups.ts';
+import { Ledger } from '../repl/eventual/ledger.ts';
 import { BlockedClients } from './blocking/blocked-clients.ts';
 import { BusyScript } from './scripts/busy-script.ts';
 import type { AnyCommand, Client, CommandSettings } from './client.ts';
@@ -14,8 +14,6 @@ import { AclLog } from './acl/acl-log.ts';
 import { mayTrack } from './acl/key-access.ts';
 import { AclUsers } from './acl/acl-users.ts';
 import { CountCache } from './count-cache.ts';
-import { Eviction } from './eviction/eviction.ts';
-import { UseTracker } from './eviction/use-tracker.ts';
 import { Following } from './following.ts';
 import { FunctionLibraries } from './scripts/function-libraries.ts';
 import { HotKeys } from './observe/hot-keys.ts';
@@ -31,8 +29,6 @@ import { RenamedCommands } from './renamed-commands.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
-import { CursorTable } from './search/cursor-table.ts';
-import { Searches } from './search/searches.ts';
 import type { ScriptTrace } from './scripts/script-trace.ts';
 import { ServerObserver } from './observe/server-observer.ts';
 import { LongTicks } from './observe/long-ticks.ts';
@@ -40,7 +36,6 @@ import { RequestWaits } from './observe/request-waits.ts';
 import { SlowRequests } from './observe/slow-requests.ts';
 import { CommandLog } from './observe/slowlog-ring.ts';
 import { TrackingFeed } from './pubsub/tracking-feed.ts';
-import { LinkedRows } from './linked/linked-rows.ts';
 import { LocalPolicies } from './linked/local-policies.ts';
 import { followConfig } from './live-settings.ts';
 import { NodeServices } from './node-services.ts';
@@ -70,8 +65,6 @@ export class Server extends NodeServices {
   readonly slowRequests = new SlowRequests();
   readonly waits: RequestWaits;
   readonly hotKeys: HotKeys;
-  readonly keyUses: UseTracker;
-  readonly eviction: Eviction;
   readonly monitors: MonitorFeed = new MonitorFeed(this);
   readonly pubsub = new PubSubFeed(this.hooks);
   /** Keyspace notifications. */
@@ -86,10 +79,7 @@ export class Server extends NodeServices {
   readonly users: AclUsers = new AclUsers(this);
   readonly aclLog: AclLog = new AclLog(this);
   readonly functions: FunctionLibraries = new FunctionLibraries(() => this.scripts.lua);
-  /** Runs queries, and keeps the definitions of the indexes. */
-  readonly search: Searches;
   readonly shared: SharedValues;
-  readonly cursors: CursorTable;
   readonly pause: Pause;
   /** 40 hex digits, new with each start. */
   readonly runId: string;
@@ -110,16 +100,16 @@ export class Server extends NodeServices {
   findCommand: (name: string) => AnyCommand | undefined = () => undefined;
   /** DEBUG SET-ACTIVE-EXPIRE 0 stops the sweeper. */
   sweepsExpired = true;
-  /** The rows of linked keys, for the links to other centres. */
-  readonly linkedRows: LinkedRows;
   /** Used only without a cluster. The policies in force are in `keyspace.linkedKeys` either way. */
   readonly localPolicies: LocalPolicies;
   readonly saves: Saves;
-  readonly backups: Backups;
   /** Port that clients are served on; 0 while there is none. */
   port = 0;
+  /** This node may have forgotten acknowledged writes, and has not got all of them back yet (recovery/slot-recovery.ts). */
+  mayLackWrites = false;
   /** True between SHUTDOWN and the end. */
   isClosing = false;
+  private readonly ownLedger = new Ledger();
   private lastClientId = 0;
 
   constructor(options: {
@@ -146,13 +136,8 @@ export class Server extends NodeServices {
     this.startedMs = env.clock.wallMs();
     this.wallClockUs = new WallClockUs(env.clock);
     this.shared = new SharedValues({ env, keyspace: this.keyspace, isRestoring: () => this.restore?.isOn === true });
-    this.search = new Searches(this);
-    this.cursors = new CursorTable(this.env);
     this.pause = new Pause(env);
     this.hotKeys = new HotKeys(env);
-    // The tracker follows the configuration first, because eviction needs its table.
-    this.keyUses = new UseTracker(this);
-    this.eviction = new Eviction(this);
     this.saves = new Saves({
       env,
       keyspace: this.keyspace,
@@ -164,16 +149,7 @@ export class Server extends NodeServices {
         return topology === undefined || countSlots(topology.slots, ({ current }) => !current.includes(self)) === 0;
       },
     });
-    const values = options.values ?? new PassingValues();
-    this.linkedRows = new LinkedRows(this);
-    this.localPolicies = new LocalPolicies(this.keyspace, values);
-    this.backups = new Backups({
-      env,
-      store: this.keyspace.store,
-      pause: this.pause,
-      values,
-      sharedWrites: () => (this.rows?.isShared === true ? this.rows.writes : undefined),
-    });
+    this.localPolicies = new LocalPolicies(this.keyspace, options.values ?? new PassingValues());
     this.scanTokens = new ScanTokens(env.random.next(), undefined, () => this.peers);
     this.settings = { databases: this.config.get('databases'), maxBulkBytes: this.config.get('proto-max-bulk-len') };
     this.observer = new ServerObserver(this);
@@ -188,6 +164,11 @@ export class Server extends NodeServices {
       });
     });
     followConfig(this);
+  }
+
+  /** The ledger that KV.LEDGER shows, also on a standalone node. */
+  get ledger(): Ledger {
+    return this.rows?.ledger ?? this.ownLedger;
   }
 
   /** Called with the complete table: creates the counters of its commands. */

@@ -1,8 +1,7 @@
 /** All rows of the command table except those of transactions, which the dispatcher adds. */
 
+import type { Command } from '../commands/command.ts';
 import { aclCommands } from './acl.ts';
-import { backupCommands } from './backup.ts';
-import { restoreCommands } from './restore.ts';
 import { bitmapCommands } from '../commands/strings/bitmap.ts';
 import { clientCommands } from './client-commands.ts';
 import { centreCommand } from './centre-command.ts';
@@ -32,9 +31,7 @@ import { pubsubCommands } from './pubsub.ts';
 import { rebalanceCommand } from './rebalance.ts';
 import { repairCommands } from './repair.ts';
 import { scriptCommands } from './script.ts';
-import { searchCommands } from './search/search-commands.ts';
 import { serverCommands } from './server.ts';
-import { dictionaryCommands } from '../commands/collections/set-dictionaries.ts';
 import { setCommands } from '../commands/collections/set.ts';
 import { siblingCommands } from './sibling-commands.ts';
 import { acrossShards } from './every-shard.ts';
@@ -44,11 +41,18 @@ import { sortCommands } from '../commands/keys/sort.ts';
 import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
 import { streamCommands } from '../commands/streams/stream.ts';
 import { stringCommands } from '../commands/strings/string.ts';
-import { suggestionCommands } from '../commands/sorted-sets/suggestions.ts';
-import { linkRowCommands } from '../commands/linked/link-commands.ts';
 import { refusingLinkedKeys } from '../commands/linked/refusals.ts';
 
-export function allCommands(server: Server, ofModules: readonly ServerCommand[] = []): readonly AnyCommand[] {
+/** The commands that modules add. */
+export interface ModuleCommands {
+  readonly aboutServer?: readonly ServerCommand[];
+  readonly onData?: readonly Command[];
+}
+
+export function allCommands(
+  server: Server,
+  { aboutServer = [], onData = [] }: ModuleCommands = {},
+): readonly AnyCommand[] {
   const { shard } = server.machine;
   const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] =>
     commandsOf(server, shard === undefined ? rows : acrossShards(rows, shard));
@@ -62,17 +66,13 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...bitmapCommands,
     ...hyperloglogCommands,
     ...geoCommands,
-    ...suggestionCommands,
-    ...dictionaryCommands,
     ...jsonCommands,
     ...FAMILIES.flatMap(({ commands }) => commands),
     ...sortCommands,
-    ...about(searchCommands),
     ...about(pubsubCommands),
     ...about(scriptCommands),
     ...about(functionCommands),
     ...keyCommands,
-    ...linkRowCommands,
     ...about(connectionCommands),
     ...about(clientCommands),
     ...about(configCommands),
@@ -82,8 +82,6 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...about(latencyCommands),
     ...about(hotkeysCommands),
     ...about(memoryCommands),
-    ...about(backupCommands),
-    ...about(restoreCommands),
     ...about(levelCommands),
     ...about(repairCommands),
     ...about(siblingCommands),
@@ -92,7 +90,8 @@ export function allCommands(server: Server, ofModules: readonly ServerCommand[] 
     ...about([...clusterCommands, centreCommand, rebalanceCommand]),
     ...about(aclCommands),
     ...about(debugCommands),
-    ...about(ofModules),
+    ...onData,
+    ...about(aboutServer),
   ];
   return rows.map((row) => refusingLinkedKeys(row));
 }

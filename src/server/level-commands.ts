@@ -92,7 +92,7 @@ function token(_view: View, args: Args, { client }: ServerContext): Reply {
 
 /** KV.LEDGER [COUNT n | RESET] */
 function ledger(_view: View, args: Args, { server }: ServerContext): Reply {
-  const kept = server.linkedRows.ledger;
+  const kept = server.ledger;
   if (args.count === 2 && optionName(args, 1) === 'RESET') {
     kept.clear();
     return OK;

@@ -9,6 +9,7 @@ import type { Policy } from '../cluster/policy.ts';
 import { SLOT_COUNT } from '../cluster/slot.ts';
 import { readPolicies } from '../cluster/topology-codec.ts';
 import type { Args } from '../commands/args.ts';
+import type { Command } from '../commands/command.ts';
 import { CommandError } from '../commands/errors.ts';
 import { enableFeature } from '../commands/features.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
@@ -19,16 +20,21 @@ import type { NodeRestore } from '../run/restore/node-restore.ts';
 import { must } from '../util/assert.ts';
 import { copyOf } from '../util/bytes.ts';
 import { NOT_NUMBER, subcommand } from './backup.ts';
-import type { ServerCommand, ServerContext } from './server-command.ts';
+import type { ServerContext } from './server-command.ts';
 import { container, integerOf } from './server-row.ts';
 
-function restoreOf({ server }: ServerContext): NodeRestore {
-  if (server.restore === undefined) throw new CommandError('ERR this node is not in a cluster');
-  return server.restore;
+interface RestoreContext extends ServerContext {
+  /** Undefined if no cluster is configured. */
+  readonly restore: NodeRestore | undefined;
+}
+
+function restoreOf({ restore }: RestoreContext): NodeRestore {
+  if (restore === undefined) throw new CommandError('ERR this node is not in a cluster');
+  return restore;
 }
 
 /** KV.RESTORE STATUS */
-function status(_view: View, _args: Args, context: ServerContext): Reply {
+function status(_view: View, _args: Args, context: RestoreContext): Reply {
   const { record, slots, keys } = restoreOf(context);
   const { stamp, actor } = record?.ballot ?? ZERO_VERSION;
   const bounds = (ranges: readonly SlotRange[]): number[] => ranges.flatMap(({ from, end }) => [from, end]);
@@ -49,13 +55,13 @@ function status(_view: View, _args: Args, context: ServerContext): Reply {
 }
 
 /** KV.RESTORE BEGIN backup clock-ceiling */
-async function begin(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+async function begin(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   await restoreOf(context).begin(args.text(2), integerOf(args, 3, NOT_NUMBER));
   return OK;
 }
 
 /** KV.RESTORE SETUP backup policies [EXACT] [feature ...] */
-async function setup(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+async function setup(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   const { keyspace, rows, cluster } = context.server;
   restoreOf(context).loading(args.text(2));
   const policies = policiesIn(args.at(3));
@@ -84,13 +90,13 @@ function policiesIn(json: Uint8Array): Policy[] {
 }
 
 /** KV.RESTORE LOAD backup timestamp chunk */
-async function load(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+async function load(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   await restoreOf(context).load(args.text(2), context.client.id, integerOf(args, 3, NOT_NUMBER), copyOf(args.at(4)));
   return OK;
 }
 
 /** KV.RESTORE LOADED backup from end */
-async function loaded(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+async function loaded(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   const from = integerOf(args, 3, NOT_NUMBER, 0, SLOT_COUNT);
   const end = integerOf(args, 4, NOT_NUMBER, from, SLOT_COUNT);
   await restoreOf(context).noteLoaded(args.text(2), { from, end });
@@ -98,18 +104,18 @@ async function loaded(_view: View, args: Args, context: ServerContext): Promise<
 }
 
 /** KV.RESTORE FINISH backup */
-async function finish(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+async function finish(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   await restoreOf(context).finish(args.text(2));
   return OK;
 }
 
 /** KV.RESTORE CANCEL */
-async function cancel(_view: View, _args: Args, context: ServerContext): Promise<Reply> {
+async function cancel(_view: View, _args: Args, context: RestoreContext): Promise<Reply> {
   await restoreOf(context).cancel();
   return OK;
 }
 
-export const restoreCommands: readonly ServerCommand[] = [
+export const restoreCommands: readonly Command<RestoreContext>[] = [
   container({
     name: 'kv.restore',
     group: 'server',

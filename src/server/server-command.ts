@@ -14,23 +14,27 @@ export type ServerCommand = Command<ServerContext>;
 
 /** The rows for the table of this server. */
 export function commandsOf(server: Server, rows: readonly ServerCommand[]): readonly AnyCommand[] {
+  return withContext(rows, ({ client }: ClientContext) => ({ client, server }));
+}
+
+/** Gives the handlers of the rows a wider context than their callers have. */
+export function withContext<Given, Wide>(
+  rows: readonly Command<Wide>[],
+  widen: (given: Given) => Wide,
+): Command<Given>[] {
   const sliced =
-    (handler: RunSliced<ServerContext>): RunSliced<ClientContext> =>
-    (view, args, { client }) =>
-      handler(view, args, { client, server });
+    (handler: RunSliced<Wide>): RunSliced<Given> =>
+    (view, args, context) =>
+      handler(view, args, widen(context));
   return rows.map(({ run, runSliced, inScript, unwrap, subcommands, ...row }) => ({
     ...row,
-    ...(run && { run: (view, args, { client }) => run(view, args, { client, server }) }),
+    ...(run && { run: (view, args, context) => run(view, args, widen(context)) }),
     ...(runSliced && { runSliced: sliced(runSliced) }),
     ...(inScript && {
       inScript: ({ context, ask, ...query }) =>
-        inScript({
-          ...query,
-          context: { client: context.client, server },
-          ask: (handler) => ask(handler && sliced(handler)),
-        }),
+        inScript({ ...query, context: widen(context), ask: (handler) => ask(handler && sliced(handler)) }),
     }),
-    ...(unwrap && { unwrap: (args, { client }) => unwrap(args, { client, server }) }),
-    ...(subcommands && { subcommands: commandsOf(server, subcommands) }),
+    ...(unwrap && { unwrap: (args, context) => unwrap(args, widen(context)) }),
+    ...(subcommands && { subcommands: withContext(subcommands, widen) }),
   }));
 }

@@ -2,12 +2,12 @@
 
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import type { Args } from '../commands/args.ts';
-import type { CommandFlag, KeyFinder, KeyRange, Run } from '../commands/command.ts';
+import type { CommandFlag, KeyFinder, KeyRange, Run, Command } from '../commands/command.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { clampToSafe, parseInt64 } from '../commands/number.ts';
 import { type Reply, SimpleString } from '../commands/reply.ts';
 
-export interface PlainRow extends Pick<
+export interface PlainRow<C = ServerContext> extends Pick<
   ServerCommand,
   | 'syntax'
   | 'keyFlags'
@@ -29,11 +29,15 @@ export interface PlainRow extends Pick<
   readonly categories?: readonly string[];
   readonly keys?: KeyRange | KeyFinder;
   readonly needsAllKeys?: NonNullable<ServerCommand['needsAllKeys']>;
-  readonly run: Run<ServerContext>;
+  readonly run: Run<C>;
 }
 
 /** A command that touches no row, or only reads, as `access` says. */
-export function plainRow(group: string, row: PlainRow, access: ServerCommand['access'] = 'none'): ServerCommand {
+export function plainRow<C = ServerContext>(
+  group: string,
+  row: PlainRow<C>,
+  access: ServerCommand['access'] = 'none',
+): Command<C> {
   const { summary, since, complexity = 'O(1)', categories = [], keys, ...rest } = row;
   return {
     ...rest,
@@ -50,15 +54,15 @@ export const OPEN: readonly CommandFlag[] = ['noscript', 'loading', 'stale'];
 export const EARLY: readonly CommandFlag[] = ['noscript', 'loading', 'stale', 'fast', 'no_auth', 'allow_busy'];
 
 /** A command that only has subcommands: CONFIG, CLIENT. */
-export function container(options: {
+export function container<C = ServerContext>(options: {
   name: string;
   group: string;
   since: string;
   summary: string;
   categories?: readonly string[];
-  subcommands: readonly ServerCommand[];
+  subcommands: readonly Command<C>[];
   help: readonly string[];
-}): ServerCommand {
+}): Command<C> {
   const { name, group, since, summary, categories = [] } = options;
   const upper = name.toUpperCase();
   const lines = [
@@ -67,7 +71,7 @@ export function container(options: {
     'HELP',
     '    Prints this help.',
   ].map((line) => new SimpleString(line));
-  const help = plainRow(group, {
+  const help = plainRow<C>(group, {
     name: 'help',
     arity: 2,
     flags: ['loading', 'stale'],

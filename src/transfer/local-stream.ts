@@ -14,7 +14,6 @@ import { NO_CONNECTION } from '../run/no-connection.ts';
 import { AfterPending, PendingReply, whenSettled } from '../run/pending-reply.ts';
 import type { Server } from '../run/server-state.ts';
 import { type CommandStream, type Outcome, wordsOf } from './command-stream.ts';
-import { savedIndexOf } from './index-words.ts';
 
 /** Commands in progress at most; beyond it the sender must wait. */
 const MAX_UNDER_WAY = 1000;
@@ -86,7 +85,7 @@ export class LocalStream implements CommandStream {
   async indexes(): Promise<SavedIndex[]> {
     // This makes the node read the catalog, at quorum in a cluster.
     await this.ask(0, wordsOf(['FT._LIST']));
-    return (this.server.search.catalog.known ?? []).map(savedIndexOf);
+    return this.server.indexCatalog.saved();
   }
 
   async drain(): Promise<void> {

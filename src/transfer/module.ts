@@ -2,7 +2,7 @@
 
 import { defineModule } from '../kernel/module.ts';
 import { outgoingTls } from '../kernel/tls.ts';
-import { evictionModule } from '../modules/eviction/module.ts';
+import { evictorModule } from '../modules/eviction/module.ts';
 import { followingModule } from '../modules/following/module.ts';
 import { memberModule } from '../modules/member/module.ts';
 import { TRANSFER_CONTROL } from '../run/node-services.ts';
@@ -12,7 +12,7 @@ import { Transfer } from './follow/transfer.ts';
 
 export const transferModule = defineModule({
   name: 'transfer',
-  needs: { member: memberModule, following: followingModule, eviction: evictionModule },
+  needs: { member: memberModule, following: followingModule, eviction: evictorModule },
   methods: [FOLLOWER_DEFAULTS],
   create({ env, config, server, dispatcher, hooks, peers }) {
     const directives = new DirectiveCheck(server, peers);

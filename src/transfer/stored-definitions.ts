@@ -9,9 +9,9 @@ import type { SavedIndex } from '../rdb/redisearch.ts';
 import { USERS_KEY } from '../run/acl/acl-users.ts';
 import { FUNCTIONS_KEY } from '../run/scripts/function-libraries.ts';
 import { type Catalog, decodeCatalog, encodeCatalog } from '../run/search/catalog.ts';
+import { savedIndexOf } from '../run/search/saved-index.ts';
 import { skipsOldKeys } from '../search/definition.ts';
 import { EMPTY } from '../util/bytes.ts';
-import { savedIndexOf } from './index-words.ts';
 
 const systemRow = (key: Uint8Array): RowName => rowNameOf(SYSTEM_DATABASE, key, 0, key.length);
 

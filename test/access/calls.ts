@@ -9,13 +9,11 @@ import { categoriesOf } from '../../src/commands/categories.ts';
 import type { CommandFlag } from '../../src/commands/command.ts';
 import { type Argument, argumentsOf } from '../../src/commands/syntax.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
-import { allCommands } from '../../src/server/all-commands.ts';
 import { CommandRunner } from '../support/command-runner.ts';
+import { commandsOfNode } from '../support/node-commands.ts';
 import type { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
 import { resetting, TYPES, UNLISTED } from './fixtures.ts';
-import { ModuleSet } from '../../src/kernel/module-set.ts';
-import { MODULES } from '../../src/node/modules.ts';
 
 export type Call = readonly string[];
 
@@ -30,7 +28,7 @@ export interface TableEntry {
 
 export function commandTable(): TableEntry[] {
   const { server } = new CommandRunner();
-  server.setCommands(new Dispatcher(server, allCommands(server, new ModuleSet(MODULES).commands())).table.rows);
+  server.setCommands(new Dispatcher(server, commandsOfNode(server)).table.rows);
   return [...server.users.names]
     .filter(([, { subcommands }]) => subcommands === undefined)
     .map(([name, command]) => ({

@@ -8,12 +8,10 @@ import { noEvents } from '../../src/commands/events.ts';
 import { CommandTable } from '../../src/commands/table.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { transactionCommands } from '../../src/run/transaction.ts';
-import { allCommands } from '../../src/server/all-commands.ts';
-import { ModuleSet } from '../../src/kernel/module-set.ts';
-import { MODULES } from '../../src/node/modules.ts';
+import { commandsOfNode } from '../support/node-commands.ts';
 
 const { server } = new CommandRunner();
-const rows = [...allCommands(server, new ModuleSet(MODULES).commands()), ...transactionCommands(server, () => null)];
+const rows = [...commandsOfNode(server), ...transactionCommands(server, () => null)];
 const byName = new Map<string, CommandRow>(
   rows.flatMap((row) => [
     [row.name, row],

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { type Argument, argumentsOf } from '../../src/commands/syntax.ts';
-import { allCommands } from '../../src/server/all-commands.ts';
 import { CommandRunner } from '../support/command-runner.ts';
+import { commandsOfNode } from '../support/node-commands.ts';
 
-const syntaxOf = new Map(allCommands(new CommandRunner().server).map(({ name, syntax }) => [name, syntax]));
+const syntaxOf = new Map(commandsOfNode(new CommandRunner().server).map(({ name, syntax }) => [name, syntax]));
 
 function show({ type, token, keySpec, isOptional, isMultiple, isMultipleToken, inner }: Argument): string {
   const flags = `${isOptional ? '?' : ''}${isMultiple ? '+' : ''}${isMultipleToken ? '+' : ''}`;

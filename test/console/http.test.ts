@@ -15,10 +15,10 @@ import { createNodeEnv } from '../../src/env/node-env.ts';
 import { silentLog } from '../../src/env/env.ts';
 import { parseUser } from '../../src/run/acl/acl-users.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
-import { allCommands } from '../../src/server/all-commands.ts';
 import { utf8 } from '../../src/util/bytes.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { freePort } from '../support/free-port.ts';
+import { commandsOfNode } from '../support/node-commands.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { stranger, trusted } from '../support/tls-identity.ts';
@@ -211,7 +211,7 @@ test('a hot key is shown only to a user who may read it', () => {
 
 test('a member runs the commands of another member’s console with the rights of the user', async () => {
   const { server } = new CommandRunner();
-  const dispatcher = new Dispatcher(server, allCommands(server));
+  const dispatcher = new Dispatcher(server, commandsOfNode(server));
   server.setCommands(dispatcher.table.rows);
   server.users.follow(utf8('ann on +type ~*'), 1);
   const ask = async (user: string, peer = '127.0.0.1:1'): Promise<string> => {

@@ -27,7 +27,7 @@ void test('concurrent commands have the results that the manual gives', async ()
     await exchange(centres);
     for (const centre of centres) {
       assert.equal([await centre.line(read)].flat().join(' '), expected, row);
-      const { ledger } = centre.rows;
+      const { ledger } = centre.server;
       assert.deepEqual(
         ledger.entries().map(({ state }) => latin1(decodeRowState(state as Uint8Array).value)),
         discarded,

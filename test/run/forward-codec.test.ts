@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { BulksReply } from '../../src/commands/collections/bulks-reply.ts';
 import { ByteWriter, DamagedError } from '../../src/cluster/byte-cursor.ts';
 import { Args } from '../../src/commands/args.ts';
+import { replyBytes } from '../../src/commands/reply-size.ts';
 import {
   decodeForward,
   decodeForwardAnswer,
@@ -17,7 +18,7 @@ import {
   encodeTransactionReply,
   readTransactionReply,
 } from '../../src/run/cluster/codecs/transaction-codec.ts';
-import { replyBytes, writeReplyValue } from '../../src/run/cluster/codecs/reply-codec.ts';
+import { writeReplyValue } from '../../src/run/cluster/codecs/reply-codec.ts';
 import {
   BigNumberReply,
   BooleanReply,

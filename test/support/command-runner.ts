@@ -23,7 +23,7 @@ import {
   SetReply,
   SimpleString,
 } from '../../src/commands/reply.ts';
-import { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/run/server-state.ts';
 import { stringCommands } from '../../src/commands/strings/string.ts';
 import { CommandTable } from '../../src/commands/table.ts';
 import type { Env } from '../../src/env/env.ts';
@@ -32,6 +32,7 @@ import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { Miss } from '../../src/keyspace/rows/miss.ts';
 import type { View } from '../../src/keyspace/rows/view.ts';
+import { bareServer } from './bare-server.ts';
 import { MemoryStore } from './memory-store.ts';
 import { withJobs } from '../../src/util/scheduler.ts';
 
@@ -65,7 +66,7 @@ export class CommandRunner {
       hlc: new Hlc({ wallMs, ceiling: 0, persist: () => {} }),
       actor,
     });
-    this.server = new Server({ env: this.env(), keyspace: this.keyspace });
+    this.server = bareServer({ env: this.env(), keyspace: this.keyspace });
     this.client = new Client({
       id: 1,
       server: this.server,

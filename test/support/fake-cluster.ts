@@ -13,7 +13,7 @@ import { Dispatcher } from '../../src/run/dispatch.ts';
 import { NO_CONNECTION } from '../../src/run/no-connection.ts';
 import { AfterPending, PendingReply } from '../../src/run/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
-import { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/run/server-state.ts';
 import { busMethod } from '../../src/cluster/bus-method.ts';
 import type { Asker, Ended } from '../../src/cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
@@ -55,6 +55,7 @@ import { decodeMarks, EVERY_DATABASE } from '../../src/keyspace/state/slot-marks
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../src/keyspace/versions/version.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
+import { bareServer } from './bare-server.ts';
 import { MemoryStore } from './memory-store.ts';
 import type { RequestHandler } from '../../src/cluster/bus.ts';
 import { Peers } from '../../src/cluster/peers.ts';
@@ -233,7 +234,7 @@ export class FakeNode {
       add: () => Promise.resolve(),
     };
     hooks.provide(FEATURE_AGREEMENT, this.agreement);
-    this.server = new Server({ env, keyspace });
+    this.server = bareServer({ env, keyspace });
     this.dispatcher = new Dispatcher(this.server, allCommands(this.server));
     this.server.setCommands(this.dispatcher.table.rows);
     const { coordinator, forwarder } = this;

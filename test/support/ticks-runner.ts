@@ -3,21 +3,22 @@
  * turn. Replies come back as plain values (`show` of command-runner.ts).
  */
 
-import { allCommands } from '../../src/server/all-commands.ts';
 import { Client } from '../../src/run/client.ts';
 import type { ClientConnection } from '../../src/run/client-connection.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { whenSettled, PendingReply } from '../../src/run/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
-import { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/run/server-state.ts';
 import type { Store } from '../../src/engine/store.ts';
 import type { Env } from '../../src/env/env.ts';
 import { Hlc } from '../../src/keyspace/versions/hlc.ts';
 import { Keyspace } from '../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
+import { bareServer } from './bare-server.ts';
 import { argsOf, show, type Word } from './command-runner.ts';
 import { MemoryStore } from './memory-store.ts';
 import { withJobs } from '../../src/util/scheduler.ts';
+import { commandsOfNode } from './node-commands.ts';
 
 export class TicksRunner<S extends Store = MemoryStore> {
   readonly store: S;
@@ -42,8 +43,8 @@ export class TicksRunner<S extends Store = MemoryStore> {
     this.store = store;
     const hlc = new Hlc({ wallMs: () => this.nowMs, ceiling: 0, persist: () => {} });
     this.keyspace = new Keyspace({ store, state, hlc, actor: 1 });
-    this.server = new Server({ env: this.env(), keyspace: this.keyspace });
-    const all = allCommands(this.server);
+    this.server = bareServer({ env: this.env(), keyspace: this.keyspace });
+    const all = commandsOfNode(this.server);
     const commands = areWhole ? all.map((command) => ({ ...command, spansTicks: false })) : all;
     this.dispatcher = new Dispatcher(this.server, commands);
     this.server.setCommands(this.dispatcher.table.rows);

@@ -6,13 +6,11 @@ import { isWrite } from '../../src/commands/command.ts';
 import type { AnyCommand } from '../../src/run/client.ts';
 import { Dispatcher } from '../../src/run/dispatch.ts';
 import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
-import { allCommands } from '../../src/server/all-commands.ts';
 import { startNodes } from '../support/cluster-process.ts';
 import { CommandRunner } from '../support/command-runner.ts';
+import { commandsOfNode } from '../support/node-commands.ts';
 import { type ServerProcess } from '../support/server-process.ts';
 import { FIXTURES, WORDS } from './cases.ts';
-import { ModuleSet } from '../../src/kernel/module-set.ts';
-import { MODULES } from '../../src/node/modules.ts';
 
 export interface SweepOptions {
   readonly nodes: number;
@@ -42,7 +40,7 @@ const { server } = new CommandRunner();
 
 /** Every row of the command table, by its name in capitals: `GET`, `CONFIG GET`. */
 export const COMMANDS: ReadonlyMap<string, AnyCommand> = new Map(
-  new Dispatcher(server, allCommands(server, new ModuleSet(MODULES).commands())).table.rows.flatMap((row) => {
+  new Dispatcher(server, commandsOfNode(server)).table.rows.flatMap((row) => {
     const rows = row.subcommands?.map((sub) => [`${row.name} ${sub.name}`, sub] as const) ?? [[row.name, row] as const];
     return rows.map(([name, command]) => [name.toUpperCase(), command] as const);
   }),

@@ -1,8 +1,8 @@
 /** Whole databases: DBSIZE FLUSHDB FLUSHALL SWAPDB RANDOMKEY. */
 
 import { slotOf } from '../../cluster/slot.ts';
-import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { DATABASE_LIMIT } from '../../keyspace/rows/keyspace.ts';
+import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Elements } from '../../keyspace/cells/elements.ts';
-import { fieldKey } from '../../keyspace/indexes/covered-rows.ts';
+import { fieldKey } from '../../keyspace/cells/scattered-key.ts';
 import { groupBy } from '../../util/arrays.ts';
 import { budget } from '../../util/budget.ts';
 import { bytesOf, EMPTY, latin1 } from '../../util/bytes.ts';

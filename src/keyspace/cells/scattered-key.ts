@@ -8,7 +8,8 @@
  * The hash is part of the stored format and must never change: FNV-1a over the bytes, then the finalizer of MurmurHash3.
  */
 
-import { copyInto } from '../../util/bytes.ts';
+import type { ByteText } from '../../search/byte-text.ts';
+import { copyInto, bytesOf } from '../../util/bytes.ts';
 
 /** Bytes before the member. */
 export const SCATTER_BYTES = 3;
@@ -29,4 +30,9 @@ export function scatteredKey(hash: number, bytes: Uint8Array, start: number, end
   key[2] = hash >>> 8;
   copyInto(key, SCATTER_BYTES, bytes, start, end);
   return key;
+}
+
+export function fieldKey(name: ByteText): Uint8Array {
+  const bytes = bytesOf(name);
+  return scatteredKey(scatterHash(bytes, 0, bytes.length), bytes, 0, bytes.length);
 }

@@ -1,6 +1,6 @@
 /** For each bucket, a count and a sum of hashes modulo 2^32. Replicas compare their matches and their tables by these. */
 
-import type { Buckets } from './local-search.ts';
+import type { Buckets } from '../rows/buckets.ts';
 
 export class BucketSums {
   readonly counts: Uint32Array;

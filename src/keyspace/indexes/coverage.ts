@@ -3,23 +3,15 @@
  * are read one by one because they are pending or due, and those in unbuilt slots, which are scanned.
  */
 
-import { writeLatin1 } from '../../util/bytes.ts';
-import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../cluster/slot.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import { type Buckets, NOT_ASKED } from './local-search.ts';
+import { type Buckets, NOT_ASKED, slotOfKey } from '../rows/buckets.ts';
 
 /** Beyond this many pending and due keys, the slot of a due key is scanned instead. */
 const MAX_RECHECKED_KEYS = 20_000;
 
 /** The result of `slotOfEntry` for an entry that must be ignored. */
 export const IGNORED = -1;
-
-const scratch = new Uint8Array(512);
-
-export function slotOfKey(key: ByteText): number {
-  const bytes = key.length <= scratch.length ? scratch : new Uint8Array(key.length);
-  return slotOf(bytes, 0, writeLatin1(bytes, 0, key));
-}
 
 /** See stored-index.ts. */
 interface Trust {

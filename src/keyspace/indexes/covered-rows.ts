@@ -1,11 +1,11 @@
 /** The rows that an index covers, in the terms of the keyspace: their type, head keys and fields. */
 
-import { type Bytes, bytesOf } from '../../util/bytes.ts';
+import type { Bytes } from '../../util/bytes.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { fieldsRead } from '../../search/read-document.ts';
 import { ELEMENT } from '../cells/elements.ts';
-import { scatteredKey, scatterHash } from '../cells/scattered-key.ts';
+import { fieldKey } from '../cells/scattered-key.ts';
 import { rowType, type RowType } from '../rows/head.ts';
 import { escapedPrefix, hasPrefix } from '../rows/row-key.ts';
 import { outermost } from '../order/key-range.ts';
@@ -41,9 +41,4 @@ export function coveredRowsOf(definition: IndexDefinition): CoveredRows {
   let rows = known.get(definition);
   if (rows === undefined) known.set(definition, (rows = new CoveredRows(definition)));
   return rows;
-}
-
-export function fieldKey(name: ByteText): Uint8Array {
-  const bytes = bytesOf(name);
-  return scatteredKey(scatterHash(bytes, 0, bytes.length), bytes, 0, bytes.length);
 }

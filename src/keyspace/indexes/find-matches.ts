@@ -4,8 +4,8 @@
  */
 
 import type { ByteText } from '../../search/byte-text.ts';
+import { slotOfKey } from '../rows/buckets.ts';
 import { collectFromSegments } from '../segments/query/segment-search.ts';
-import { slotOfKey } from './coverage.ts';
 import { matchTask } from './document-tasks.ts';
 import { EntryMatches } from './entries/entry-matches.ts';
 import type { Choice } from './index-choice.ts';

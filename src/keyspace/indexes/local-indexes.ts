@@ -11,7 +11,9 @@ import { SLOT_COUNT } from '../../cluster/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import type { Search, Statistics } from '../../search/search.ts';
+import { type Buckets, NOT_ASKED } from '../rows/buckets.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
+import { INDEXED_DATABASE } from '../rows/row-key.ts';
 import type { IndexHook, WrittenRow } from '../rows/row-writer.ts';
 import { Backfill, type BackfillOptions } from './backfill.ts';
 import { describePlan } from './describe-plan.ts';
@@ -19,15 +21,7 @@ import { findMatches } from './find-matches.ts';
 import { findStatistics } from './find-statistics.ts';
 import { catalogKey, INDEX_NUMBERS, indexStart, numberOfCatalogKey } from './index-keys.ts';
 import { IndexWriter } from './index-writer.ts';
-import {
-  type Buckets,
-  type IdentifiedIndex,
-  type IndexFigures,
-  type LocalMatches,
-  type LocalSearch,
-  NOT_ASKED,
-  type StatisticsRequest,
-} from './local-search.ts';
+import type { IdentifiedIndex, IndexFigures, LocalMatches, LocalSearch, StatisticsRequest } from './local-search.ts';
 import { DEFAULT_PLAN_LIMITS, type PlanLimits } from './entries/plan-streams.ts';
 import type { Sliced } from './reading.ts';
 import { total } from './slot-totals.ts';
@@ -40,9 +34,6 @@ import { SegmentUpkeep } from '../segments/segment-upkeep.ts';
 import { chooseIndex, indexesFor, predecessorOf } from './index-choice.ts';
 import { findTable, type LocalTable } from './find-table.ts';
 import type { TableAnswer } from './table.ts';
-
-/** Indexes cover this logical database, as in Redis. */
-export const INDEXED_DATABASE = 0;
 
 /** Says whether the data directory may contain the records of a feature yet. */
 type MayStore = (feature: 'search' | 'search-segments' | 'time-series') => boolean;

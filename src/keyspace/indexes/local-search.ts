@@ -3,23 +3,12 @@
 import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import type { Ranked, Search, Statistics } from '../../search/search.ts';
+import type { Buckets } from '../rows/buckets.ts';
 
 export interface IdentifiedIndex {
   /** It is never reused, and always stands for the same definition. */
   readonly id: string;
   readonly definition: IndexDefinition;
-}
-
-/** In `Buckets.ofSlot`, marks a slot that the request does not ask for. */
-export const NOT_ASKED = 0xffff;
-
-/** The slots that a request asks for, and the groups in which their matches are counted. */
-export interface Buckets {
-  readonly count: number;
-  /** For each slot, its bucket or `NOT_ASKED`. */
-  readonly ofSlot: Uint16Array;
-  /** If true, no slot is `NOT_ASKED`, so a search need not look at the slots of its matches to filter them. */
-  readonly hasAllSlots?: boolean;
 }
 
 export interface StatisticsRequest {

@@ -1,5 +1,7 @@
 /** Compiles a query. A long one is parsed in the worker thread (rows/offload.ts), so that it delays no other client. */
 
+import type { Sliced } from '../../commands/sliced.ts';
+import { untilLoaded } from '../../run/search/waiting.ts';
 import { compileSearch } from '../../search/compile.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { parseQuery } from '../../search/query-parser.ts';
@@ -37,4 +39,11 @@ export function isLongQuery({ query }: SearchRequest): boolean {
 export function compileInTime(definition: IndexDefinition, request: SearchRequest): Search {
   const query = isLongQuery(request) ? runTask(queryTask(definition, request), NO_VALUE) : undefined;
   return compileSearch(definition, request, query);
+}
+
+/** Runs `prepare`, which compiles a query with `compileInTime`. After a long query it lets other clients run. */
+export function* whenCompiled<T extends { readonly search: Search }>(prepare: () => T): Sliced<T> {
+  const prepared = yield* untilLoaded(prepare);
+  if (isLongQuery(prepared.search.request)) yield undefined;
+  return prepared;
 }

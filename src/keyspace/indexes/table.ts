@@ -4,8 +4,8 @@ import type { ByteText } from '../../search/byte-text.ts';
 import { bytesOfColumns, bytesOfValues, type Column, columnOf } from '../../search/column.ts';
 import type { Projection, Tuple } from '../../search/projection.ts';
 import { budget } from '../../util/budget.ts';
+import { slotOfKey } from '../rows/buckets.ts';
 import { addressOf } from '../segments/columns.ts';
-import { slotOfKey } from './coverage.ts';
 import { type BucketCount, keyHash } from './local-search.ts';
 
 export const ALL_HASHES = 2 ** 32;

@@ -1,11 +1,12 @@
 /** Reads the document of a row as a view sees it, with the view's staged changes. */
 
 import type { ByteText } from '../../search/byte-text.ts';
+import { fieldKey } from '../cells/scattered-key.ts';
 import { rowType } from '../rows/head.ts';
 import { earliestDeadline, fieldDeadline } from '../rows/field-deadlines.ts';
 import type { Row } from '../rows/row.ts';
 import type { View } from '../rows/view.ts';
-import { coveredRowsOf, fieldKey } from './covered-rows.ts';
+import { coveredRowsOf } from './covered-rows.ts';
 import { keyText } from '../rows/row-key.ts';
 import { type DocumentTask, runTask } from './document-job.ts';
 

@@ -6,8 +6,8 @@
 import { readU16 } from '../../cluster/big-endian.ts';
 import type { Cursor, Store } from '../../engine/store.ts';
 import type { ByteText } from '../../search/byte-text.ts';
+import { type Buckets, NOT_ASKED } from '../rows/buckets.ts';
 import { keyText } from '../rows/row-key.ts';
-import { type Buckets, NOT_ASKED } from '../indexes/local-search.ts';
 import { MAX_PASSED, Reading, type Sliced } from '../indexes/reading.ts';
 import { mayHaveDueRows } from '../rows/deadline-index.ts';
 import { rowType, type RowType, shownType } from '../rows/head.ts';

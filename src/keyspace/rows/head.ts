@@ -27,6 +27,8 @@
  * newer one. All eight flag bits are in use; docs/design/capabilities.md says how the format can grow.
  */
 
+import type { TypeTraits } from '../../schema/family-format.ts';
+import { FAMILY_TYPE_NUMBERS, FAMILY_TYPES } from '../../schema/family-formats.ts';
 import { assert } from '../../util/assert.ts';
 import type { Bytes } from '../../util/bytes.ts';
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
@@ -43,13 +45,6 @@ export const rowType = {
   STREAM: 6,
   PIECED_STRING: 7,
   JSON: 8,
-  VECTOR_SET: 9,
-  BLOOM: 10,
-  CUCKOO: 11,
-  COUNT_MIN: 12,
-  TOP_K: 13,
-  T_DIGEST: 14,
-  TIME_SERIES: 15,
   /** A linked key that does not exist, but whose row still has entries or unsent changes. */
   LINKED_ABSENT: 16,
   LINKED_STRING: 17,
@@ -57,22 +52,9 @@ export const rowType = {
   LINKED_SET: 20,
   LINKED_SORTED_SET: 21,
   LINKED_JSON: 24,
-  /** Further types take numbers in which the bit of 16 is clear. */
-  ARRAY: 32,
+  ...FAMILY_TYPE_NUMBERS,
 } as const;
 export type RowType = (typeof rowType)[keyof typeof rowType];
-
-/** What the layers below the commands know of a type. A replica stores and indexes rows without running any command. */
-interface TypeTraits {
-  /** As in the reply of TYPE. */
-  readonly name: string;
-  /** Its rows may have entries in secondary indexes. */
-  readonly isIndexable?: true;
-  /** A key exists even without elements. */
-  readonly mayBeEmpty?: true;
-  /** Each blocked reader has its own position, and takes nothing away from the others. */
-  readonly isLog?: true;
-}
 
 const TRAITS: Readonly<Partial<Record<RowType, TypeTraits>>> = {
   [rowType.DELETED]: { name: 'none' },
@@ -83,14 +65,7 @@ const TRAITS: Readonly<Partial<Record<RowType, TypeTraits>>> = {
   [rowType.SORTED_SET]: { name: 'zset' },
   [rowType.STREAM]: { name: 'stream', isLog: true },
   [rowType.JSON]: { name: 'ReJSON-RL', isIndexable: true },
-  [rowType.VECTOR_SET]: { name: 'vectorset' },
-  [rowType.BLOOM]: { name: 'MBbloom--', mayBeEmpty: true },
-  [rowType.CUCKOO]: { name: 'MBbloomCF', mayBeEmpty: true },
-  [rowType.COUNT_MIN]: { name: 'CMSk-TYPE', mayBeEmpty: true },
-  [rowType.TOP_K]: { name: 'TopK-TYPE', mayBeEmpty: true },
-  [rowType.T_DIGEST]: { name: 'TDIS-TYPE', mayBeEmpty: true },
-  [rowType.TIME_SERIES]: { name: 'TSDB-TYPE', isIndexable: true, mayBeEmpty: true, isLog: true },
-  [rowType.ARRAY]: { name: 'array' },
+  ...Object.fromEntries(Object.values(FAMILY_TYPES).map((traits) => [traits.number, traits])),
 };
 
 const UNKNOWN: TypeTraits = { name: 'unknown' };
@@ -127,7 +102,10 @@ export function shownType(stored: RowType): RowType {
 
 /** Entry n is 1 if n is a type. */
 const KNOWN_TYPES = new Uint8Array(256);
-for (const type of Object.values(rowType)) KNOWN_TYPES[type] = 1;
+for (const type of Object.values(rowType)) {
+  assert(KNOWN_TYPES[type] === 0, 'each type has a number of its own');
+  KNOWN_TYPES[type] = 1;
+}
 
 export function isRowType(type: number): type is RowType {
   return KNOWN_TYPES[type] === 1;

@@ -16,7 +16,6 @@ import { collectionHeadLength, packCollection, writeCollectionHead } from '../ce
 import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES, type PieceSizes } from '../cells/string-pieces.ts';
-import { INDEXED_DATABASE, LocalIndexes } from '../indexes/local-indexes.ts';
 import { Centre } from './centre.ts';
 import { ExpectedRows, type Ranges } from './expected-rows.ts';
 import { Features } from './features.ts';
@@ -25,7 +24,7 @@ import type { Hlc } from '../versions/hlc.ts';
 import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
 import type { LongRun } from '../cells/long-change.ts';
 import type { CountedRows } from './row-counts.ts';
-import { databaseOfHead, headKey, localKey, writeStamp } from './row-key.ts';
+import { databaseOfHead, headKey, localKey, writeStamp, INDEXED_DATABASE } from './row-key.ts';
 import type { Version } from '../versions/version.ts';
 import { LocalExpiry } from './local-expiry.ts';
 import type { PausedView } from './paused-view.ts';
@@ -36,7 +35,6 @@ import { LinkedKeys } from '../linked/linked-keys.ts';
 import type { Timers } from '../../env/env.ts';
 import { hook, Hooks } from '../../util/hooks.ts';
 import { Emitter } from '../../util/emitter.ts';
-import { ChangeLog } from '../changes/change-log.ts';
 import { KeyOrder } from '../order/key-order.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
@@ -62,9 +60,7 @@ export class Keyspace {
   readonly state: KeyspaceState;
   readonly hlc: Hlc;
   private readonly actor: number;
-  readonly indexes: LocalIndexes;
   readonly order: KeyOrder;
-  readonly changeLog: ChangeLog;
   readonly expected: ExpectedRows;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
@@ -118,9 +114,7 @@ export class Keyspace {
     this.hlc = options.hlc;
     this.actor = options.actor;
     this.writer = new RowWriter(options.store, options.state);
-    this.indexes = new LocalIndexes(options.store, options.state, (feature) => this.features.isOn(feature));
     this.order = new KeyOrder(options.store, options.state);
-    this.changeLog = new ChangeLog(options.store, options.state, options.hlc);
     this.garbage = new CellGarbage(options.store);
     this.expiry = new LocalExpiry(this, options.state);
   }
@@ -204,7 +198,7 @@ export class Keyspace {
   commit(view: View, leadsToFreeing = false): number {
     const { writer } = this;
     const { batch } = writer;
-    if (this.state.indexes !== undefined && this.replacesIndexedDatabase(view)) this.indexes.rebuild();
+    if (this.state.indexes !== undefined && this.replacesIndexedDatabase(view)) this.state.indexes.rebuild();
     // SWAPDB changes every key of two databases, and writes none of them.
     if (view.databases !== undefined) this.state.changes?.markIncomplete();
     writer.clear();
@@ -295,7 +289,7 @@ export class Keyspace {
   }
 
   private replacesIndexedDatabase(view: View): boolean {
-    const { database } = this.indexes;
+    const database = this.physicalDatabase(INDEXED_DATABASE);
     return view.flushes.has(database) || view.physicalDatabase(INDEXED_DATABASE) !== database;
   }
 

@@ -221,3 +221,6 @@ export function readStamp(source: Uint8Array, at: number): number {
     0;
   return high * 0x1_0000_0000 + low;
 }
+
+/** Indexes cover this logical database, as in Redis. */
+export const INDEXED_DATABASE = 0;

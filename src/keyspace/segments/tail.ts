@@ -7,10 +7,10 @@ import type { ByteText } from '../../search/byte-text.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
 import { VALUE } from '../../search/term-format.ts';
 import { copyInto, pooledBytes } from '../../util/bytes.ts';
-import { slotOfKey } from '../indexes/coverage.ts';
 import { keyHash } from '../indexes/local-search.ts';
 import { cost, type Reading, type Sliced } from '../indexes/reading.ts';
 import { HEADER_BYTES, textLengthOf } from '../indexes/record-header.ts';
+import { slotOfKey } from '../rows/buckets.ts';
 import { Decoder, Encoder, grown } from './coding.ts';
 import {
   addressOf,

@@ -9,8 +9,6 @@
  */
 
 import { readU32, writeU32 } from '../../cluster/big-endian.ts';
-import type { MemberId } from '../../cluster/member.ts';
-import type { Topology } from '../../cluster/topology.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 
 export interface Version {
@@ -65,21 +63,6 @@ export function pendingActorOf(actor: number): number {
 /** Whether the nodes with these identities could issue the same version or dot. */
 export function actorsClash(a: string, b: string): boolean {
   return actorOf(a) === actorOf(b) || actorOf(a) === pendingActorOf(actorOf(b));
-}
-
-/** An index for each list of members, because every write looks up its proposer. */
-const membersByActor = new WeakMap<Topology['members'], ReadonlyMap<number, MemberId>>();
-
-/** Returns the member whose versions have this actor, or undefined if there is none. */
-export function memberWithActor(topology: Pick<Topology, 'members'> | undefined, actor: number): MemberId | undefined {
-  if (topology === undefined) return undefined;
-  const { members } = topology;
-  let byActor = membersByActor.get(members);
-  if (byActor === undefined) {
-    byActor = new Map(members.map(({ id, identity }) => [actorOf(identity), id]));
-    membersByActor.set(members, byActor);
-  }
-  return byActor.get(actor);
 }
 
 export function writeVersion(target: Uint8Array, at: number, version: Version): void {

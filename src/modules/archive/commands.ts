@@ -6,6 +6,7 @@ import { OK, type Reply } from '../../commands/reply.ts';
 import { syncStore } from '../../engine/store.ts';
 import { DiskError } from '../../env/env.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
+import type { Backups } from '../../run/backups.ts';
 import { NOT_NUMBER, paceSending, subcommand } from '../../server/backup.ts';
 import type { ServerCommand } from '../../server/server-command.ts';
 import { container, integerOf } from '../../server/server-row.ts';
@@ -17,6 +18,7 @@ const CHUNK_BYTES = 1 << 20;
 
 export interface ArchiveParts {
   readonly kernel: Kernel;
+  readonly backups: Backups;
   readonly recorder: Recorder;
   readonly seat: ArchiverSeat;
   readonly lag: NodeLag;
@@ -49,18 +51,18 @@ function origin({ kernel }: ArchiveParts): Reply {
   return [wal, sequence];
 }
 
-function base({ kernel, recorder, seat }: ArchiveParts, _args: Args, client: number): Reply {
-  const { server, engine } = kernel;
+function base({ kernel, backups, recorder, seat }: ArchiveParts, _args: Args, client: number): Reply {
+  const { engine } = kernel;
   seat.use(client);
   if (engine.refusal !== undefined) throw new CommandError(`TRYAGAIN ${engine.refusal.message}`);
   // This freezes the memtable, so the snapshot has exactly the records before the newest WAL.
-  const name = server.backups.take(undefined, []);
+  const name = backups.take(undefined, []);
   const { position, sequence } = engine.retention.newest;
   engine.retention.hold(position);
   return [name, recorder.markBase(), sequence, position.wal, position.offset, position.checksumAt, position.checksum];
 }
 
-async function read({ kernel, recorder, seat }: ArchiveParts, args: Args, client: number): Promise<Reply> {
+async function read({ kernel, backups, recorder, seat }: ArchiveParts, args: Args, client: number): Promise<Reply> {
   const { server, engine, env } = kernel;
   const [wal, offset] = [numberAt(args, 2), numberAt(args, 3)];
   const position = { wal, offset, checksumAt: numberAt(args, 4), checksum: numberAt(args, 5) };
@@ -71,7 +73,7 @@ async function read({ kernel, recorder, seat }: ArchiveParts, args: Args, client
   try {
     const chunk = await engine.retention.read(position, skip, CHUNK_BYTES);
     if (chunk === undefined) return null;
-    const reply = [chunk.wal, Number(chunk.hasMore), env.clock.wallMs(), server.backups.clockCeiling, chunk.bytes];
+    const reply = [chunk.wal, Number(chunk.hasMore), env.clock.wallMs(), backups.clockCeiling, chunk.bytes];
     await paceSending(server, 'archive', chunk.bytes.length);
     return reply;
   } catch (error) {

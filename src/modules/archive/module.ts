@@ -2,6 +2,7 @@
 
 import { defineModule } from '../../kernel/module.ts';
 import { single } from '../../server/metrics/exposition.ts';
+import { backupsModule } from '../backups/module.ts';
 import { ArchiverSeat } from './archiver-seat.ts';
 import { archiveCommands } from './commands.ts';
 import { NodeLag } from './node-lag.ts';
@@ -9,11 +10,12 @@ import { CUT, Recorder } from './recorder.ts';
 
 export const archiveModule = defineModule({
   name: 'archive',
+  needs: { backups: backupsModule },
   methods: [CUT],
-  create(kernel) {
+  create(kernel, { backups: { backups } }) {
     const { env, config, server, peers } = kernel;
     const { retention } = kernel.engine;
-    const recorder = new Recorder(kernel);
+    const recorder = new Recorder(kernel, backups);
     const seat = new ArchiverSeat(server);
     const limit = (bytes: number): void => {
       retention.maxBytes = bytes || Infinity;
@@ -28,11 +30,13 @@ export const archiveModule = defineModule({
       recorder.isOn ? (lag.ms ?? env.clock.wallMs() - recorder.registration.sinceMs) : 0;
     return {
       kernel,
+      backups,
       recorder,
       seat,
       lag,
       nodeLagMs,
-      start: () => (recorder.isOn ? recorder.resume() : undefined),
+      // The WAL must have a mark before any module writes a row.
+      prepare: () => (recorder.isOn ? recorder.resume() : undefined),
       ready: () => recorder.ready(),
       info: () => [
         ['archive_enabled', Number(recorder.isOn)],

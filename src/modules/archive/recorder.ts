@@ -14,6 +14,7 @@ import type { Kernel } from '../../kernel/kernel.ts';
 import { CUT_KEY, CUT_MARK, CUT_MS, MAX_SKEW_MS, NODE_SETTINGS } from '../../keyspace/rows/cut-mark.ts';
 import { readNow } from '../../keyspace/rows/read-now.ts';
 import { CEILING_STEP_MS, IDLE_MS, msOfStamp } from '../../keyspace/versions/hlc.ts';
+import type { Backups } from '../../run/backups.ts';
 import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 
 export const CUT = notice({
@@ -45,6 +46,7 @@ interface Registration {
 export class Recorder {
   registration: Registration = { archive: 0, sinceMs: 0, wasEmpty: false };
   private readonly kernel: Kernel;
+  private readonly backups: Backups;
   private cut = 0;
   /** The archive whose cuts this node passes on, or 0. */
   private heardArchive = 0;
@@ -56,8 +58,9 @@ export class Recorder {
   /** Covers the time from the start until the recovery itself reports that writes may be missing. */
   private mayHaveLostWrites: boolean;
 
-  constructor(kernel: Kernel) {
+  constructor(kernel: Kernel, backups: Backups) {
     this.kernel = kernel;
+    this.backups = backups;
     this.mayHaveLostWrites = kernel.cluster?.boot.mayHaveLostWrites === true;
     const stored = kernel.engine.getValue(REGISTRATION);
     if (stored !== undefined) this.registration = JSON.parse(textOf(stored)) as Registration;
@@ -170,12 +173,7 @@ export class Recorder {
   private get isSound(): boolean {
     const { server, cluster } = this.kernel;
     if (cluster !== undefined && cluster.keeper.topology === undefined) return false;
-    return !(
-      this.mayHaveLostWrites ||
-      server.backups.mayLackWrites ||
-      server.restore?.isOn === true ||
-      this.hasOlderMember
-    );
+    return !(this.mayHaveLostWrites || server.mayLackWrites || server.restore?.isOn === true || this.hasOlderMember);
   }
 
   private store(registration: Registration): Promise<void> {
@@ -239,7 +237,7 @@ export class Recorder {
       others: {
         features: features.names,
         policies: keeper === undefined ? linkedKeys.policies : [],
-        keepsRedisRule: this.kernel.server.backups.keepsRedisRule,
+        keepsRedisRule: this.backups.keepsRedisRule,
       },
     });
   }

@@ -1,16 +1,24 @@
-/** Tidies up after earlier saves, and ends the saves and backups that are in progress. */
+/** A node's part of a cluster backup. */
 
 import { defineModule } from '../../kernel/module.ts';
+import { Backups } from '../../run/backups.ts';
+import { BACKUP_CONTROL } from '../../run/node-services.ts';
+import { backupCommands } from '../../server/backup.ts';
+import { withContext } from '../../server/server-command.ts';
 
 export const backupsModule = defineModule({
   name: 'backups',
-  create({ server }) {
-    return {
-      start: () => server.saves.tidy(),
-      async close() {
-        await server.saves.stop();
-        server.backups.close();
-      },
-    };
+  create({ env, engine, server, hooks }) {
+    const backups = new Backups({
+      env,
+      store: engine,
+      pause: server.pause,
+      values: engine,
+      mayLackWrites: () => server.mayLackWrites,
+      sharedWrites: () => (server.rows?.isShared === true ? server.rows.writes : undefined),
+    });
+    hooks.provide(BACKUP_CONTROL, backups);
+    return { backups, close: () => backups.close() };
   },
+  commands: (parts) => withContext(backupCommands, (context) => ({ ...context, backups: parts().backups })),
 });

@@ -63,7 +63,8 @@ export async function readLogPage(
   { scope, after, count, witness = NO_WITNESS }: ReturnType<typeof request.decode>,
   epoch: number,
 ): Promise<LogPage> {
-  const { changeLog, hlc } = host.keyspace;
+  const { changeLog } = host;
+  const { hlc } = host.keyspace;
   const prefix = latin1(escapedPrefix(scope.prefix));
   const isWanted = ({ kind, row }: ChangeEntry): boolean =>
     kind === entryKind.FLUSH ||

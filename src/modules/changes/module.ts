@@ -2,6 +2,7 @@
 
 import { Failed } from '../../cluster/rpc.ts';
 import { defineModule } from '../../kernel/module.ts';
+import { ChangeLog } from '../../keyspace/changes/change-log.ts';
 import { LOCAL_RUNNER } from '../../run/local-runner.ts';
 import { single } from '../../server/metrics/exposition.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
@@ -16,18 +17,31 @@ export const changesModule = defineModule({
   name: 'changes',
   needs: { replica: replicaModule, coordinator: coordinatorModule },
   methods: [CHANGE_LOG],
-  create({ server, peers, cluster, jobs, hooks }, needs) {
+  async load({ keyspace: { store, state, hlc } }) {
+    const changeLog = new ChangeLog(store, state, hlc);
+    await changeLog.load();
+    return changeLog;
+  },
+  create({ server, peers, cluster, jobs, hooks }, needs, changeLog) {
     const coordinator = needs.coordinator?.coordinator;
     const roster = (): Roster | undefined =>
       cluster === undefined
         ? standaloneRoster(peers.self)
         : cluster.keeper.topology && rosterOf(cluster.keeper.topology);
-    const upkeep = new Upkeep({ server, jobs, cluster, coordinator, replica: needs.replica?.replica, roster });
+    const upkeep = new Upkeep({
+      server,
+      changeLog,
+      jobs,
+      cluster,
+      coordinator,
+      replica: needs.replica?.replica,
+      roster,
+    });
     upkeep.listen();
     const feed = new Feed({ server, peers, coordinator, runner: hooks.later(LOCAL_RUNNER), roster });
     peers.serve(CHANGE_LOG, (request) =>
       upkeep.tryToFollow()
-        ? readLogPage(server, request, roster()?.epoch ?? 0)
+        ? readLogPage({ keyspace: server.keyspace, runId: server.runId, changeLog }, request, roster()?.epoch ?? 0)
         : new Failed('the change log is not ready'),
     );
     return {

@@ -5,6 +5,7 @@ import type { Topology } from '../../cluster/topology.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import type { StoredEntry } from '../../keyspace/changes/change-entry.ts';
+import type { ChangeLog } from '../../keyspace/changes/change-log.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
@@ -21,6 +22,7 @@ const INTERVAL_MS = 1_000;
 const LOCK_PATIENCE_MS = 2_000;
 
 interface UpkeepDeps extends Pick<Kernel, 'server' | 'jobs' | 'cluster'> {
+  readonly changeLog: ChangeLog;
   readonly coordinator: Coordinator | undefined;
   readonly replica: Replica | undefined;
   roster(): Roster | undefined;
@@ -46,7 +48,7 @@ export class Upkeep {
   }
 
   get logBytes(): number {
-    return this.oldest === undefined ? 0 : this.deps.server.keyspace.changeLog.endOffset - this.oldest.offset;
+    return this.oldest === undefined ? 0 : this.deps.changeLog.endOffset - this.oldest.offset;
   }
 
   get windowSeconds(): number {
@@ -71,12 +73,12 @@ export class Upkeep {
    */
   tryToFollow(): boolean {
     const { prefixes } = this;
-    const { features, changeLog, state } = this.deps.server.keyspace;
+    const { features, state } = this.deps.server.keyspace;
     if (prefixes.length > 0 && !features.isOn('change-feed')) return false;
     try {
       if (this.mayHaveLostEntries) state.changes?.markIncomplete();
       this.mayHaveLostEntries = false;
-      changeLog.follow(prefixes, prefixes.length > 0 && this.deps.roster()?.isSole === true);
+      this.deps.changeLog.follow(prefixes, prefixes.length > 0 && this.deps.roster()?.isSole === true);
       return true;
     } catch (error) {
       if (isStorageError(error)) return false;
@@ -102,13 +104,14 @@ export class Upkeep {
   }
 
   private async trim(): Promise<void> {
-    const { keyspace, config, env } = this.deps.server;
+    const { changeLog } = this.deps;
+    const { config, env } = this.deps.server;
     const now = env.clock.wallMs() * STAMPS_PER_MS;
     const maxAge = config.get('changes-retention') * 1000 * STAMPS_PER_MS;
-    keyspace.changeLog.copiesSince = now - maxAge;
-    const { endOffset } = keyspace.changeLog;
+    changeLog.copiesSince = now - maxAge;
+    const { endOffset } = changeLog;
     if (endOffset === this.emptyAt) return;
-    this.oldest = await trimLog(keyspace.changeLog, this.oldest, {
+    this.oldest = await trimLog(changeLog, this.oldest, {
       now,
       maxAge,
       maxBytes: config.get('changes-max-size') || Infinity,

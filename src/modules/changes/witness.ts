@@ -6,6 +6,7 @@
 import { crc32 } from 'node:zlib';
 import { wire } from '../../cluster/wire.ts';
 import { whenDurable } from '../../engine/store.ts';
+import type { ChangeLog } from '../../keyspace/changes/change-log.ts';
 import type { Server } from '../../run/server-state.ts';
 
 /** `run` is a digest of the run id of the process that has named the entry. */
@@ -15,10 +16,10 @@ export type Witness = ReturnType<typeof wireWitness.decode>;
 /** Every log has it. */
 export const NO_WITNESS: Witness = { position: 0, run: 0 };
 
-export type LogHost = Pick<Server, 'keyspace' | 'runId'>;
+export type LogHost = Pick<Server, 'keyspace' | 'runId'> & { readonly changeLog: ChangeLog };
 
 /** Rejects with an `EngineError`. */
-export async function newestWitness({ keyspace: { changeLog, store }, runId }: LogHost): Promise<Witness> {
+export async function newestWitness({ changeLog, keyspace: { store }, runId }: LogHost): Promise<Witness> {
   const { floor } = changeLog.stored;
   const newest = await changeLog.find({ after: floor, reverse: true });
   // A crash that loses no acknowledged write must not lose the witness.
@@ -27,7 +28,7 @@ export async function newestWitness({ keyspace: { changeLog, store }, runId }: L
 }
 
 /** Rejects with an `EngineError`. */
-export async function hasWitness({ keyspace: { changeLog }, runId }: LogHost, witness: Witness): Promise<boolean> {
+export async function hasWitness({ changeLog, runId }: LogHost, witness: Witness): Promise<boolean> {
   // The clock's ceiling is rolled back with the disk, so this run may have used the position again.
   if (witness.position > changeLog.loadedUpTo && witness.run !== crc32(runId)) return false;
   return await changeLog.hasHad(witness.position);

@@ -1,6 +1,7 @@
 /** KV.DELPREFIX, and KV.DELOLDER, with which a deletion removes one key on the path of any other write. */
 
 import type { Args } from '../../commands/args.ts';
+import { RESTORING } from '../../commands/errors-server.ts';
 import { CommandError, NOT_AN_INTEGER } from '../../commands/errors.ts';
 import { stores } from '../../commands/events.ts';
 import { enableFeature } from '../../commands/features.ts';
@@ -9,7 +10,6 @@ import { MapReply, OK, type Reply } from '../../commands/reply.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { type Hlc, msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { forbiddenPrefix } from '../../run/acl/key-access.ts';
-import { RESTORING } from '../../run/restore/node-restore.ts';
 import type { SharedValue } from '../../run/shared/shared-value.ts';
 import type { ServerCommand, ServerContext } from '../../server/server-command.ts';
 import { container, integerOf, plainRow } from '../../server/server-row.ts';

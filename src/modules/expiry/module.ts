@@ -10,7 +10,7 @@ import type { Kernel } from '../../kernel/kernel.ts';
 import { defineModule, type PartsOf } from '../../kernel/module.ts';
 import { ClusterExpiry } from '../../repl/replica/cluster-expiry.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
-import { SWEPT_SLOTS } from '../../run/linked/link-sweeper.ts';
+import { SWEPT_SLOTS } from '../../run/link-control.ts';
 import { coordinatorModule } from '../coordinator/module.ts';
 import { memberModule } from '../member/module.ts';
 import { Sweeper } from './sweeper.ts';

@@ -32,7 +32,7 @@ export class Sweeper {
       const mayBeMore = await (shared ?? keyspace.sweepExpired(clock.wallMs(), this.mayWrite));
       const mayBeMoreFields = shared === undefined && (await keyspace.sweepFields(clock.wallMs(), this.mayWrite));
       keyspace.sweptUs += clock.monotonicUs() - beganUs;
-      const mayBeMoreCuts = await this.server.linkedRows.sweeper.sweep();
+      const mayBeMoreCuts = (await this.server.links?.sweep()) === true;
       if (!mayBeMore && !mayBeMoreFields && !mayBeMoreCuts && !(await keyspace.collectGarbage())) return;
       await tickEnd(timers);
       await rest(shared === undefined ? 1 : WHOLE_COST);

@@ -1,14 +1,42 @@
-/** Builds and maintains this node's secondary indexes (keyspace/indexes/). */
+/** Builds and maintains this node's secondary indexes, and serves the FT.* commands. */
 
+import { dictionaryCommands } from '../../commands/collections/set-dictionaries.ts';
+import { suggestionCommands } from '../../commands/sorted-sets/suggestions.ts';
 import { defineModule } from '../../kernel/module.ts';
+import { LocalIndexes } from '../../keyspace/indexes/local-indexes.ts';
+import { INDEX_CATALOG } from '../../run/node-services.ts';
+import { savedIndexOf } from '../../run/search/saved-index.ts';
+import { Searches } from '../../run/search/searches.ts';
+import { searchCommands } from '../../server/search/search-commands.ts';
+import { memoryModule } from '../memory/module.ts';
 
 /** How often a node with an index in the older format asks whether it may convert it. */
 const CONVERSION_POLL_MS = 1_000;
 
-export const indexesModule = defineModule({
-  name: 'indexes',
-  create({ env, config, server, jobs }) {
-    const { indexes, features } = server.keyspace;
+/**
+ * Only a store of tens of gigabytes fills the engine's index cache, so search indexes may borrow this share of what is
+ * free. The rest covers the blobs that they have evicted, and that are not yet collected.
+ */
+const LENT_SHARE = 0.5;
+
+export const searchModule = defineModule({
+  name: 'search',
+  needs: { memory: memoryModule },
+  async load({ keyspace: { store, state, features }, memoryPlan }, { hasLostRecords }) {
+    const indexes = new LocalIndexes(store, state, (feature) => features.isOn(feature));
+    indexes.upkeep.setMemory(memoryPlan.otherCacheBytes);
+    await indexes.load(hasLostRecords);
+    return indexes;
+  },
+  create({ env, config, engine, server, jobs, hooks }, needs, indexes) {
+    const { features } = server.keyspace;
+    const searches = new Searches(server, indexes);
+    hooks.provide(INDEX_CATALOG, {
+      stamp: () => (features.isOn('search') ? searches.catalog.stamp : 0),
+      saved: () => (searches.catalog.known ?? []).map(savedIndexOf),
+      dropAll: () => searches.dropAllShared(),
+    });
+    needs.memory.onChecked.listen(() => indexes.upkeep.setLoan(LENT_SHARE * engine.spareIndexCacheBytes));
     // Before a node serves, it may not know its cluster, and would decide as if it were alone.
     let isServing = false;
     let isAsking = false;
@@ -25,7 +53,8 @@ export const indexesModule = defineModule({
     };
     indexes.onChanged.listen(convert);
     return {
-      start: () => indexes.start({ env, keysPerSecond: () => config.get('index-backfill-rate') }),
+      searches,
+      prepare: () => indexes.start({ env, keysPerSecond: () => config.get('index-backfill-rate') }),
       ready() {
         isServing = true;
         convert();
@@ -33,4 +62,6 @@ export const indexesModule = defineModule({
       drain: () => void (isServing = false),
     };
   },
+  commands: (parts) => searchCommands(() => parts().searches),
+  dataCommands: [...suggestionCommands, ...dictionaryCommands],
 });

@@ -16,7 +16,6 @@ import { busAddress } from '../../repl/topology/topology-keeper.ts';
 import type { ForwardServer } from '../../run/cluster/forward-server.ts';
 import { must } from '../../util/assert.ts';
 import { batchesModule } from '../batches/module.ts';
-import { indexesModule } from '../indexes/module.ts';
 import { leasesModule } from '../leases/module.ts';
 import { recoveryModule } from '../recovery/module.ts';
 import { repairModule } from '../repair/module.ts';
@@ -34,7 +33,6 @@ const FINISH_POLL_MS = 2;
 export const memberModule = defineClusterModule({
   name: 'member',
   needs: {
-    indexes: indexesModule,
     replica: replicaModule,
     rollback: rollbackModule,
     repair: repairModule,

@@ -9,8 +9,8 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { overTicks } from '../../commands/sliced.ts';
 import type { Timers } from '../../env/env.ts';
+import { NOT_ASKED } from '../../keyspace/rows/buckets.ts';
 import { keyText } from '../../keyspace/rows/row-key.ts';
-import { NOT_ASKED } from '../../keyspace/indexes/local-search.ts';
 import type { KeyOrder } from '../../keyspace/order/key-order.ts';
 import { hasKey, isPassed } from '../../keyspace/order/key-range.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';

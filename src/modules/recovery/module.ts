@@ -51,10 +51,10 @@ export const recoveryModule = defineClusterModule({
       replica,
       lost: (slots) => {
         recover(slots);
-        server.backups.mayLackWrites = true;
+        server.mayLackWrites = true;
       },
       regained: () => {
-        server.backups.mayLackWrites = false;
+        server.mayLackWrites = false;
       },
       lostHints: () => needs.repair.entropy.suspectAll(),
     });
@@ -73,13 +73,13 @@ async function recoverLostWrites(
   replica: Replica,
   recovery: SlotRecovery,
 ): Promise<void> {
-  server.backups.mayLackWrites = true;
+  server.mayLackWrites = true;
   env.log.warn(`${boot.reason}; recovering this node's slots from the other replicas`, {
     event: 'repair',
     slots: replica.recall.recoveringSlots,
   });
   await recovery.run();
-  server.backups.mayLackWrites = false;
+  server.mayLackWrites = false;
   env.log.info('recovery is complete: no acknowledged write is missing any more', {
     event: 'repair',
     restored: recovery.restored,

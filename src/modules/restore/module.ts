@@ -1,10 +1,13 @@
-/** Restores a backup into a running cluster (run/restore/). */
+/** Restores a backup into a running cluster. */
 
+import { RESTORING } from '../../commands/errors-server.ts';
 import { ErrorReply } from '../../commands/reply.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { NODE_RESTORE } from '../../run/node-services.ts';
 import { worksWhileLoading } from '../../run/refusals.ts';
-import { NodeRestore, RESTORING } from '../../run/restore/node-restore.ts';
+import { NodeRestore } from '../../run/restore/node-restore.ts';
+import { restoreCommands } from '../../server/restore.ts';
+import { withContext } from '../../server/server-command.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import { archiveModule } from '../archive/module.ts';
 import { memberModule } from '../member/module.ts';
@@ -49,9 +52,12 @@ export const restoreModule = defineClusterModule({
     });
     hooks.provide(NODE_RESTORE, restore);
     return {
+      restore,
       gate: (_client, command) => (restore.isOn && !worksWhileLoading(command) ? new ErrorReply(RESTORING) : undefined),
       info: () => [['last_unplanned_gap_time', Math.ceil(lastUnplannedGapMs(outage, seat.window) / 1000)]],
       stop: () => restore.close(),
     };
   },
+  commands: (parts) =>
+    withContext(restoreCommands, (context) => ({ ...context, restore: context.server.restore && parts().restore })),
 });

@@ -1,20 +1,22 @@
-/** Runs FT.* commands in a cluster (run/cluster/search/). */
+/** Runs FT.* commands in a cluster. */
 
 import { defineClusterModule } from '../../kernel/module.ts';
 import { ClusterSource, type ClusterSourceDeps } from '../../run/cluster/search/cluster-source.ts';
 import { ReplicaSearch } from '../../run/cluster/search/replica-search.ts';
 import { SEARCH } from '../../run/cluster/search/search-codec.ts';
 import { CLUSTER_SOURCE } from '../../run/search/searches.ts';
+import { searchModule } from '../indexes/module.ts';
 import { replicaModule } from '../replica/module.ts';
 import { runnerModule } from '../runner/module.ts';
 
-export const searchModule = defineClusterModule({
-  name: 'search',
-  needs: { replica: replicaModule, runner: runnerModule },
+export const clusterSearchModule = defineClusterModule({
+  name: 'cluster-search',
+  needs: { search: searchModule, replica: replicaModule, runner: runnerModule },
   methods: [SEARCH],
   create({ env, config, state, server, hooks, peers, keeper: view }, needs) {
     const { runner } = needs.runner;
-    const own = new ReplicaSearch({ server, view, replica: needs.replica.replica, locked: state.locked });
+    const { searches } = needs.search;
+    const own = new ReplicaSearch({ server, searches, view, replica: needs.replica.replica, locked: state.locked });
     peers.serve(SEARCH, own.serve);
     const deps: ClusterSourceDeps = {
       env,

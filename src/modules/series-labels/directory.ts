@@ -1,5 +1,6 @@
 /** Finds and reads time series on behalf of one command. */
 
+import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { valuesOf } from '../../search/column.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Command } from '../../commands/command.ts';
@@ -12,14 +13,13 @@ import { timeSeries } from '../../commands/time-series/family.ts';
 import { type Condition, decodeLabels, satisfies } from '../../commands/time-series/labels.ts';
 import { labelsIn } from '../../commands/time-series/info.ts';
 import { whenDurable } from '../../engine/store.ts';
-import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { scanStep } from '../../keyspace/rows/row-scan.ts';
 import type { ClusterRunner } from '../../run/cluster/cluster-runner.ts';
 import { standInFor } from '../../run/no-connection.ts';
 import { isStaging } from '../../run/search/own-source.ts';
-import type { Caller } from '../../run/search/search-service.ts';
+import type { Caller, SearchService } from '../../run/search/search-service.ts';
 import { awaited } from '../../run/search/waiting.ts';
 import type { Server } from '../../run/server-state.ts';
 import { must } from '../../util/assert.ts';
@@ -32,12 +32,14 @@ const READ_COST = 10_000;
 
 export class Directory implements SeriesDirectory {
   private readonly server: Server;
+  private readonly searches: SearchService;
   private readonly cluster: ClusterRunner | undefined;
   private readonly caller: Caller;
   private readonly pacer = new Pacer();
 
-  constructor(server: Server, cluster: ClusterRunner | undefined, caller: Caller) {
+  constructor(server: Server, searches: SearchService, cluster: ClusterRunner | undefined, caller: Caller) {
     this.server = server;
+    this.searches = searches;
     this.cluster = cluster;
     this.caller = caller;
   }
@@ -51,7 +53,7 @@ export class Directory implements SeriesDirectory {
       return [];
     if (caller.view.database !== INDEXED_DATABASE) return yield* this.scan(filter);
     const found: Labelled[] = [];
-    const tuples = server.search.tuples(LABEL_INDEX, searchFor(filter), KEY_AND_LABELS);
+    const tuples = this.searches.tuples(LABEL_INDEX, searchFor(filter), KEY_AND_LABELS);
     for (let chunk = yield* tuples.next(caller); chunk !== undefined; chunk = yield* tuples.next(caller)) {
       const [keys = [], fields = []] = chunk.columns.map(valuesOf);
       for (const [i, key] of keys.entries()) {

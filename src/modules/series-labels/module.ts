@@ -8,9 +8,10 @@ import { LabelQuery } from '../../commands/time-series/by-labels.ts';
 import { PER_SAMPLE, RANGE_SYNTAX, seriesDoc } from '../../commands/time-series/family.ts';
 import { defineModule } from '../../kernel/module.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { CLUSTER_RUNNER } from '../../run/cluster/cluster-runner.ts';
 import type { Caller } from '../../run/search/search-service.ts';
 import type { ServerCommand } from '../../server/server-command.ts';
+import { searchModule } from '../indexes/module.ts';
+import { runnerModule } from '../runner/module.ts';
 import { Directory } from './directory.ts';
 import { LABEL_INDEX } from './label-index.ts';
 import { ScriptDirectory } from './script-directory.ts';
@@ -59,11 +60,11 @@ const ENTRIES: readonly Entry[] = [
 
 export const seriesLabelsModule = defineModule({
   name: 'series-labels',
-  create({ server, hooks }) {
-    const { features, indexes } = server.keyspace;
-    const runner = hooks.use(CLUSTER_RUNNER);
+  needs: { search: searchModule, runner: runnerModule },
+  create({ server }, { search: { searches }, runner }) {
+    const { features } = server.keyspace;
     const keepIndex = (): void => {
-      if (features.names.includes('time-series')) indexes.addBuiltIn(LABEL_INDEX);
+      if (features.names.includes('time-series')) searches.indexes.addBuiltIn(LABEL_INDEX);
     };
     return {
       start() {
@@ -73,7 +74,7 @@ export const seriesLabelsModule = defineModule({
       directoryFor(caller: Caller): Directory {
         // The store may have refused the index before.
         keepIndex();
-        return new Directory(server, runner.provider, caller);
+        return new Directory(server, searches, runner?.runner, caller);
       },
     };
   },

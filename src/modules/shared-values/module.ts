@@ -2,7 +2,6 @@
 
 import { hzInterval } from '../../config/hz.ts';
 import { defineModule } from '../../kernel/module.ts';
-import { indexesModule } from '../indexes/module.ts';
 import { memberModule } from '../member/module.ts';
 import { runnerModule } from '../runner/module.ts';
 import { SYSTEM_STAMPS, SystemStamps, STAMPED_VALUES } from './system-stamps.ts';
@@ -11,7 +10,7 @@ import { ClusterRegisters, REREAD } from './cluster-registers.ts';
 
 export const sharedValuesModule = defineModule({
   name: 'shared-values',
-  needs: { indexes: indexesModule, member: memberModule, runner: runnerModule },
+  needs: { member: memberModule, runner: runnerModule },
   methods: [REREAD, SYSTEM_STAMPS],
   create({ env, config, server, shared, hooks, peers, cluster }, needs) {
     if (cluster && needs.runner) {

@@ -86,7 +86,7 @@ export class SystemStamps {
     const { server, keeper } = this.options;
     if (isFullMesh(keeper.topology?.members.length ?? 0)) return undefined;
     const users = server.users.stamp;
-    const catalog = server.keyspace.features.isOn('search') ? server.search.catalog.stamp : 0;
+    const catalog = server.indexCatalog.stamp();
     return users < 0 || catalog === undefined ? undefined : { users, catalog };
   }
 

@@ -10,6 +10,7 @@ import { NO_MACHINE } from '../../run/machine.ts';
 import { standInFor } from '../../run/no-connection.ts';
 import type { Index } from '../../run/search/search-service.ts';
 import { bytesOf } from '../../util/bytes.ts';
+import { searchModule } from '../indexes/module.ts';
 import { IndexUses } from './index-uses.ts';
 
 const CHECK_MS = 500;
@@ -26,10 +27,11 @@ const INDEX_IDLE = method({
 
 export const temporaryIndexesModule = defineModule({
   name: 'temporary-indexes',
+  needs: { search: searchModule },
   methods: [INDEX_IDLE],
-  create({ env, server, state, jobs, peers, hooks, cluster }) {
+  create({ env, server, state, jobs, peers, hooks, cluster }, needs) {
     const runner = hooks.later(LOCAL_RUNNER);
-    const { catalog, onUsed } = server.search;
+    const { catalog, onUsed } = needs.search.searches;
     const uses = new IndexUses(env.clock);
     uses.follow(catalog.known ?? []);
     catalog.value.onChange.listen((indexes) => uses.follow(indexes));

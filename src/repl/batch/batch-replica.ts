@@ -2,8 +2,9 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
-import { equalVersions, memberWithActor, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { EMPTY } from '../../util/bytes.ts';
+import { memberWithActor } from '../register/actors.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import { ClaimSet } from '../replica/claim-table.ts';
 import { type ClaimAnswer, type ClaimRequest, type CommitRequest, decodeClaim, encodeGrants } from './batch-message.ts';

@@ -25,9 +25,10 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 import { wire } from '../../cluster/wire.ts';
 import type { Timers } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { equalVersions, memberWithActor, type Version, versionText } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import { EMPTY } from '../../util/bytes.ts';
+import { memberWithActor } from '../register/actors.ts';
 import type { ClaimRequest } from './batch-message.ts';
 
 /** How many offers are remembered. */

@@ -7,13 +7,8 @@
 import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
-import {
-  compareVersions,
-  equalVersions,
-  memberWithActor,
-  type Version,
-  ZERO_VERSION,
-} from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { memberWithActor } from '../register/actors.ts';
 import type { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';

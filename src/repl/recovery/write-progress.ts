@@ -33,13 +33,13 @@ import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import type { Store } from '../../engine/store.ts';
 import type { Timer, Timers } from '../../env/env.ts';
-import { memberWithActor } from '../../keyspace/versions/version.ts';
 import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { notice } from '../../cluster/rpc.ts';
 import { wire } from '../../cluster/wire.ts';
 import { assert } from '../../util/assert.ts';
+import { memberWithActor } from '../register/actors.ts';
 
 /**
  * After this node has told the witnesses how far it has written, it pauses for this long per witness before it does so

@@ -37,6 +37,7 @@ import type { Env } from '../../env/env.ts';
 import { Acceptor } from '../register/acceptor.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
+import { memberWithActor } from '../register/actors.ts';
 import { DeferredRequests, MAX_WRITE_DELAY_MS } from './deferred-requests.ts';
 import { DurableAnswers, type DurableGroup } from './durable-answers.ts';
 import { HeldRows } from './held-rows.ts';
@@ -66,7 +67,6 @@ import {
   maxVersion,
   ZERO_VERSION,
   type Version,
-  memberWithActor,
 } from '../../keyspace/versions/version.ts';
 import type { RoomLimits } from './waiting-room.ts';
 import { ClaimTable } from './claim-table.ts';

@@ -39,7 +39,9 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../../commands/args.ts';
 import { isWrite } from '../../commands/command.ts';
 import type { AnyCommand, Client } from '../client.ts';
-import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
+import { showsUses } from '../eviction-control.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
+import { type ClusterDeps, ROUTER, type Router } from './router.ts';
 import { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explainOneKey, explainRoute } from './cluster-explain.ts';
@@ -54,7 +56,6 @@ import {
   WRITTEN_IN_PART,
 } from '../../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, planExec } from './exec-plan.ts';
-import { showsUses } from '../eviction/use-tracker.ts';
 import { countHits } from '../hits.ts';
 import { standInFor } from '../no-connection.ts';
 import { type PendingReply, whenSettled } from '../pending-reply.ts';
@@ -92,16 +93,12 @@ import { RowAffinity } from '../../repl/transactions/row-affinity.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import type { Order } from './client-cluster.ts';
 import type { Peers } from '../../cluster/peers.ts';
-import { hook } from '../../util/hooks.ts';
 import { SHARED_ROWS } from '../node-services.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
 
-/** The dispatcher runs commands on rows through it while they are shared with other nodes. */
-export const CLUSTER_RUNNER = hook<ClusterRunner>('cluster runner', 'cluster');
-
-export class ClusterRunner implements SeveralRowsDeps, SharedRows {
+export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly handler: RowHandler;
@@ -226,7 +223,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     if (view.topology !== undefined) followPolicies(view.topology);
     view.onTopology(followPolicies);
     server.hooks.provide(SHARED_ROWS, this);
-    server.hooks.provide(CLUSTER_RUNNER, this);
+    server.hooks.provide(ROUTER, this);
     this.several = new SeveralRows({ runs: this, host: this.host, keyspace: this.keyspace });
     this.entries = new LineEntries(this, this.host, this.several);
     this.traits = new ScriptTraits({
@@ -269,17 +266,14 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
 
   // --- for the dispatcher ------------------------------------------------------------------------------------------
 
-  /** Whether the command must run through replication, rather than directly on this node's store. */
   takes(command: AnyCommand): boolean {
     return command.access !== 'none' && !this.isAlone;
   }
 
-  /** Whether this node is the only member, and is not about to join another cluster. */
   get isAlone(): boolean {
     return !this.view.isShared && this.view.topology !== undefined;
   }
 
-  /** Whether the command must wait until the connection's earlier commands are answered. */
   mustWait(client: Client, command: AnyCommand, args: Args): boolean {
     if (client.cluster.count === 0) return false;
     const pipeline = this.lines.pipelineOf(client);
@@ -306,10 +300,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return (kind === plan.READ || kind === plan.ROWS) && joinsLine(command) && !this.isSplit(client, command, args);
   }
 
-  /**
-   * Runs a client's command through replication. Returns undefined if the dispatcher should run it locally instead.
-   * Requires: `takes` returns true and `mustWait` returns false for the command.
-   */
   carryOut(
     client: Client,
     command: AnyCommand,
@@ -480,10 +470,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return Promise.all(parts).then(replyOfParts);
   }
 
-  /**
-   * Returns an error if KV.WITH gives a command inside MULTI a level above quorum. EXEC would silently ignore that
-   * level.
-   */
   misplacedLevel(client: Client): ErrorReply | undefined {
     const { once } = client.cluster;
     if (once === undefined || !this.view.isShared || this.levels.beyondOf(client)(ANY_ROW) === undefined)
@@ -499,9 +485,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return this.levelErrorFor(client, rows, command.access === 'read');
   }
 
-  /**
-   * Returns an error text if this node is the only member and the command's consistency level asks for more replicas.
-   */
   standaloneLevelError(client: Client, command: AnyCommand, args: Args): string | undefined {
     const isChecked = this.isAlone && command.keys !== undefined && this.levels.countsReplicas(client);
     return isChecked ? this.levelError(client, command, args) : undefined;

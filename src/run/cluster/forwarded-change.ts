@@ -11,6 +11,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
+import { replyBytes } from '../../commands/reply-size.ts';
 import { type DirectTask, onlyLearner } from '../../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
@@ -32,7 +33,6 @@ import { areTraces } from '../scripts/script-trace.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
 import { IN_PARTS } from '../../commands/errors-cluster.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
-import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import { traceable } from '../../repl/lineage/traceable.ts';

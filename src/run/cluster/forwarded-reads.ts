@@ -18,6 +18,7 @@
 import type { Answer } from '../../cluster/bus.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
+import { replyBytes } from '../../commands/reply-size.ts';
 import type { ForwardFailure } from '../../repl/forwarding/forward.ts';
 import { ONE, QUORUM } from '../../repl/coordinator/level.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -32,7 +33,6 @@ import {
 import { whenSettled } from '../pending-reply.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { discardStreams } from '../../commands/streamed-bulk.ts';
-import { replyBytes } from './codecs/reply-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { Client } from '../client.ts';
 import { standInFor } from '../no-connection.ts';

@@ -11,10 +11,11 @@ import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import { Args } from '../../commands/args.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../client.ts';
+import type { ClusterDeps } from './router.ts';
 import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { mayMeetOtherRows } from './cluster-plan.ts';
 import { type Beyond, NOTHING_BEYOND } from './cluster-levels.ts';
-import type { ClusterDeps, SeveralRowsDeps } from './cluster-deps.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
 import {
   DAMAGED_ROW,
   ELEMENT_TOO_LARGE,

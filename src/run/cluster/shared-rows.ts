@@ -6,7 +6,6 @@ import type { LevelRunner } from '../../repl/eventual/level-runner.ts';
 import type { Args } from '../../commands/args.ts';
 import type { Reply } from '../../commands/reply.ts';
 import type { Client } from '../client.ts';
-import type { SharedWrites } from '../backups.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 
 export interface SharedRows {
@@ -30,4 +29,12 @@ export interface SharedRows {
   metrics(): Readonly<Record<string, number>>;
   /** Runs a command on behalf of another one, without counting it in the statistics. */
   runUncounted(client: Client, words: Args): Promise<Reply>;
+}
+
+/** Writes of this node's clients to rows shared with other nodes. */
+export interface SharedWrites {
+  /** Those that have begun and are not over. */
+  readonly underWay: number;
+  /** Transactions since the start. */
+  readonly transactions: number;
 }

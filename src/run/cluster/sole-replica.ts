@@ -31,6 +31,7 @@ import type { Server } from '../server-state.ts';
 import type { ClusterLevels } from './cluster-levels.ts';
 import { plan, Planned, planOf } from './cluster-plan.ts';
 import { isPlainKey } from './plain-keys.ts';
+import type { SolePath } from './router.ts';
 
 /** Longer arguments and values take their usual route, which keeps them within what can be moved to another node. */
 export const MAX_SOLE_BYTES = 64 * 1024;
@@ -54,7 +55,7 @@ export function isPlainRow({ before, expired }: Row): boolean {
   return before.lock === undefined && (before.flags & headFlag.SIBLINGS) === 0 && !expired;
 }
 
-export class SoleReplica {
+export class SoleReplica implements SolePath {
   private readonly options: SoleReplicaOptions;
   private readonly planned = new Planned();
   /** The topology for which `isSole` has a 1 at each slot whose only replica is this node. */
@@ -82,7 +83,6 @@ export class SoleReplica {
     return this.isSole[slot] === 1 && coordinator.leases?.keeps(slot) !== true && replica.servesAtOnce(slot);
   }
 
-  /** Whether the handler may run on the local store. */
   admits(client: Client, command: AnyCommand, args: Args): boolean {
     const { levels, replica } = this.options;
     // Earlier commands of the connection must take effect first.
@@ -97,7 +97,6 @@ export class SoleReplica {
     return this.serves(slot) && replica.claims.isQuiet(slot) && levels.isPlainFor(client);
   }
 
-  /** Whether the reply and the changes of the handler that has just run in `view` are those of the usual route. */
   mayCommit(view: View): boolean {
     const row = view.rows[0] as Row;
     if (view.rowCount !== 1 || !isPlainRow(row)) return false;
@@ -129,7 +128,6 @@ export class SoleReplica {
     return (isSeen ? version : undefined) ?? { stamp: before.modifiedStamp, actor: before.modifiedActor };
   }
 
-  /** Records the command for the slot's promises, for the client's session token, and for WAIT. */
   committed(client: Client, view: View, hasWritten: boolean): void {
     const row = view.rows[0] as Row;
     const { head, headLength } = row;

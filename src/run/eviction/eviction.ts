@@ -13,6 +13,7 @@ import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { AnyCommand, Client } from '../client.ts';
+import type { EvictionControl } from '../eviction-control.ts';
 import type { ClusterEviction, ClusterEvictionHost } from './cluster-eviction.ts';
 import { Evictable, type RowTraits, type Scope, scope, scopeOfPolicy } from './evictable.ts';
 import { Evictor } from './evictor.ts';
@@ -21,7 +22,7 @@ import { LocalRemoval } from './local-removal.ts';
 import { mayAddData } from './oom.ts';
 import { Pressure, type Room, room } from './pressure.ts';
 import { SizeScan } from './size-scan.ts';
-import type { UseTracker } from './use-tracker.ts';
+import { UseTracker } from './use-tracker.ts';
 import { hook, type Hooked } from '../../util/hooks.ts';
 import { must, assert } from '../../util/assert.ts';
 
@@ -39,7 +40,6 @@ export interface EvictingServer {
   readonly env: Env;
   readonly config: Config;
   readonly keyspace: Keyspace;
-  readonly keyUses: UseTracker;
   readonly pause: { readonly mode: string };
   readonly busy: { readonly isOn: boolean };
   readonly following: { readonly isOn: boolean };
@@ -58,10 +58,10 @@ interface Parts {
 /** In a cluster, the members agree on what may be evicted, and coordinators delete it. */
 export const CLUSTER_EVICTION = hook<ClusterEviction>('cluster eviction', 'cluster');
 
-export class Eviction implements ClusterEvictionHost, RowListener {
+export class Eviction implements EvictionControl, ClusterEvictionHost, RowListener {
   private readonly clusterHook: Hooked<ClusterEviction>;
-  /** The keys that this node has deleted, as the coordinator if it is in a cluster. */
   evictedKeys = 0;
+  readonly keyUses: UseTracker;
   private readonly server: EvictingServer;
   private readonly pressure = new Pressure();
   private parts: Parts | undefined = undefined;
@@ -81,6 +81,8 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   constructor(server: EvictingServer) {
     this.clusterHook = server.keyspace.hooks.use(CLUSTER_EVICTION);
     this.server = server;
+    // The tracker follows the configuration first, because eviction needs its table.
+    this.keyUses = new UseTracker(server);
     const { config } = server;
     config.onChange('eviction', () => this.switchOver());
     config.onChange('maxmemory', (bytes) => {
@@ -117,19 +119,16 @@ export class Eviction implements ClusterEvictionHost, RowListener {
     return this.parts?.scan.sizes.total ?? 0;
   }
 
-  /** Whether some stored data has not been counted yet. */
   get isCounting(): boolean {
     return this.parts?.scan.isRunning === true;
   }
 
   // --- admitting writes --------------------------------------------------------------------------------------------
 
-  /** Whether commands that add data get the OOM error. */
   get isFull(): boolean {
     return this.parts !== undefined && this.room === room.FULL;
   }
 
-  /** Returns a promise if the command must wait for eviction. */
   untilRoom(client: Client, command: AnyCommand): Promise<void> | undefined {
     if (this.parts === undefined || this.room !== room.WAIT || !mayAddData(client, command)) return undefined;
     if (this.waiting === undefined) {
@@ -200,12 +199,10 @@ export class Eviction implements ClusterEvictionHost, RowListener {
     this.server.evicted(head);
   }
 
-  /** Resolves to true when no node evicts under earlier prefix policies any more, or to false if that is not certain. */
   async untilPoliciesApply(): Promise<boolean> {
     return this.parts === undefined || this.cluster === undefined || (await this.cluster.untilObeyed());
   }
 
-  /** How long the stored data has been above `maxmemory`: in all, and since it was last within it. */
   get exceededMs(): { readonly total: number; readonly current: number } {
     const nowMs = monotonicMs(this.server.env.clock);
     const { pressure } = this;
@@ -317,12 +314,12 @@ export class Eviction implements ClusterEvictionHost, RowListener {
   }
 
   private newParts(): Parts {
-    const { config, env, keyspace, keyUses } = this.server;
+    const { config, env, keyspace } = this.server;
     const { store, state } = keyspace;
     if (!this.hasListened) state.listen(this);
     this.hasListened = true;
     this.sampledUnder = '';
-    const uses = keyUses.table as KeyUses;
+    const uses = this.keyUses.table as KeyUses;
     const counted = (): void => {
       this.bytesAfterWrite = this.storedBytes;
       this.pressure.tolerate(this.storedBytes);

@@ -4,7 +4,7 @@
  */
 
 import type { Args } from '../../commands/args.ts';
-import type { CommandRow, KeyUsage } from '../../commands/command.ts';
+import type { CommandRow } from '../../commands/command.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { slotOf } from '../../cluster/slot.ts';
@@ -12,6 +12,7 @@ import type { Config } from '../../config/config.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
+import type { UsingClient, UseCounter } from '../eviction-control.ts';
 import { hashOfHead, hashOfKey, KeyUses } from './key-uses.ts';
 import type { UseFeed } from './use-feed.ts';
 import { writtenAgoMs } from './victims.ts';
@@ -32,16 +33,10 @@ const NOT_USES: ReadonlySet<string> = new Set([
   'pexpiretime',
 ]);
 
-export interface UsingClient {
-  readonly database: number;
-  /** CLIENT NO-TOUCH. */
-  readonly noTouch: boolean;
-}
-
 /** Tells the replicas of a key that it was used. */
 export const USE_FEED = hook<UseFeed>('use feed', 'cluster');
 
-export class UseTracker implements KeyUsage {
+export class UseTracker implements UseCounter {
   table: KeyUses | undefined = undefined;
   private readonly feedHook: Hooked<UseFeed>;
   private isEvicting = false;
@@ -71,7 +66,6 @@ export class UseTracker implements KeyUsage {
     else this.table = new KeyUses(bytes, settings, this.env.random);
   }
 
-  /** Called after each command. The keys of a script count through the commands that it calls. */
   after(client: UsingClient, command: CommandRow, args: Args, reply: Reply, nowUs?: number): void {
     const { table } = this;
     if (table === undefined || command.keys === undefined || command.runs !== undefined) return;
@@ -102,11 +96,6 @@ export class UseTracker implements KeyUsage {
     if (table.settings.isLfu) return undefined;
     return table.idleMs(hashOfHead(row.head, 0, row.headLength), ageMs(row, wallMs), monotonicMs(this.env.clock));
   }
-}
-
-/** Whether the command is OBJECT FREQ or OBJECT IDLETIME, which only a replica of the key can answer. */
-export function showsUses({ name }: CommandRow): boolean {
-  return name === 'freq' || name === 'idletime';
 }
 
 /**

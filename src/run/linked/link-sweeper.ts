@@ -10,18 +10,14 @@ import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
-import { hook, type Hooked } from '../../util/hooks.ts';
+import type { Hooked } from '../../util/hooks.ts';
+import { type SweptSlots, SWEPT_SLOTS } from '../link-control.ts';
 
 /** The number of index entries that one sweep looks at. */
 const SWEPT_ROWS = 200;
 
 /** Limits concurrent writes, so that they leave capacity for clients. */
 const MAX_IN_FLIGHT = 256;
-
-type SweptSlots = (slot: number) => boolean;
-
-/** In a cluster, one replica of each slot sweeps it. */
-export const SWEPT_SLOTS = hook<SweptSlots>('swept slots', 'cluster');
 
 export class LinkSweeper {
   private readonly sweepsHook: Hooked<SweptSlots>;

@@ -20,7 +20,7 @@ import { type Keyspace, LINKED_ROW_SEALER } from '../../keyspace/rows/keyspace.t
 import { databaseOfHead, keyOfHead, slotOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../keyspace/state/row-state.ts';
-import { Ledger } from '../../repl/eventual/ledger.ts';
+import type { Ledger } from '../../repl/eventual/ledger.ts';
 import type { Client, DataServer } from '../client.ts';
 import type { SharedRows } from '../cluster/shared-rows.ts';
 import { standInFor } from '../no-connection.ts';
@@ -34,6 +34,7 @@ export type MergeOutcome = { readonly conflicts: number } | { readonly refused: 
 
 /** What it needs of the server. */
 interface LinkingServer extends DataServer {
+  readonly ledger: Ledger;
   readonly env: Env;
   readonly keyspace: Keyspace;
   readonly notify: Pick<NotifyFeed, 'clear'>;
@@ -47,7 +48,6 @@ export class LinkedRows {
   private readonly runner: () => LocalRunner;
   readonly sweeper: LinkSweeper;
   private readonly server: LinkingServer;
-  private readonly ownLedger = new Ledger();
   /** By logical database. */
   private readonly standIns = new Map<number, Client>();
 
@@ -64,11 +64,6 @@ export class LinkedRows {
         throw thrown;
       }
     });
-  }
-
-  /** The ledger that KV.LEDGER shows, also on a standalone node. */
-  get ledger(): Ledger {
-    return this.server.rows?.ledger ?? this.ownLedger;
   }
 
   /** Returns the next part that the peer lacks, `clean` if there is none, or undefined if the row cannot be read now. */
@@ -140,7 +135,7 @@ export class LinkedRows {
   private record(row: RowName, conflict: readonly Reply[]): void {
     const [field, value, stamp, centre] = conflict as [Uint8Array | null, Uint8Array, number, CentreId];
     const version = { stamp, actor: centre };
-    this.ledger.add({
+    this.server.ledger.add({
       row,
       version,
       newer: undefined,

@@ -7,7 +7,7 @@ import type { Config } from '../../config/config.ts';
 import { activity } from '../../util/activity.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import type { UseTracker } from '../eviction/use-tracker.ts';
+import type { UseCounter } from '../eviction-control.ts';
 import { eventText, mayHaveTakenEffect } from './command-events.ts';
 import type { CommandStat } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
@@ -60,7 +60,7 @@ interface ObservedServer {
   readonly slowRequests: SlowRequests;
   readonly waits: RequestWaits;
   readonly hotKeys: HotKeys;
-  readonly keyUses: UseTracker;
+  readonly keyUses: UseCounter;
   readonly wallClockUs: { now(): number };
   readonly scripts: { isReadOnlyCall(command: AnyCommand, args: Args): boolean };
   readonly renamed: RenamedCommands | undefined;

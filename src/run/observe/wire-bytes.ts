@@ -1,6 +1,7 @@
 /** The size of a request and of its reply in RESP2, for HOTKEYS and COMMANDLOG. It is computed for every command. */
 
 import type { Args } from '../../commands/args.ts';
+import { replyBytes } from '../../commands/reply-size.ts';
 import {
   DoubleReply,
   EntriesReply,
@@ -12,7 +13,6 @@ import {
   SimpleString,
   VerbatimReply,
 } from '../../commands/reply.ts';
-import { replyBytes } from '../cluster/codecs/reply-codec.ts';
 import { StreamedBulk } from '../../commands/streamed-bulk.ts';
 
 /** A type byte, and CR LF. */

@@ -43,8 +43,6 @@ const RESTORE_VALUE = 'restore';
 const MAX_CLOCK_WAIT_MS = 10_000;
 const RETRY_MS = 50;
 
-export const RESTORING = 'LOADING Kvorum is restoring a backup';
-
 export interface RestoreRecord {
   readonly state: 'loading' | 'restored';
   readonly backup: string;

@@ -21,8 +21,8 @@ import { isRestricted } from '../acl/key-access.ts';
 import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
+import type { UseCounter } from '../eviction-control.ts';
 import { OOM } from '../eviction/oom.ts';
-import type { UseTracker } from '../eviction/use-tracker.ts';
 import { checkReply } from '../handler-faults.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
 import { RetryableMiss, type ScriptWorld } from './lua-redis.ts';
@@ -58,7 +58,7 @@ interface ScriptServer extends DataServer, AccessServer, TableServer {
   readonly env: Env;
   readonly busy: BusyScript;
   readonly eviction: { readonly isFull: boolean };
-  readonly keyUses: UseTracker;
+  readonly keyUses: UseCounter;
   readonly monitors: MonitorFeed;
   readonly notify: NotifyFeed;
   readonly pubsub: PubSubFeed;

@@ -1,5 +1,5 @@
 /**
- * Reads and changes the catalog (catalog.ts), and passes each newer one to this node's indexes.
+ * Reads and changes the catalog (catalog.ts).
  *
  * The catalog is a shared value (run/shared/): a change has one winner, and a command reads
  * it at quorum, so no node ever acts on an outdated definition. Only to start and stop their local indexes early, the
@@ -34,7 +34,6 @@ export class CatalogStore {
       isPolled: () => keyspace.features.isOn('search'),
       unreadError: UNREAD_INDEXES,
     });
-    this.value.onChange.listen((catalog) => keyspace.indexes.follow(catalog));
   }
 
   /** The newest catalog that this node has read, or undefined before the first read. */

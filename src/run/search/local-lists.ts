@@ -1,8 +1,8 @@
 /** Asks this node's indexes for the list with which a replica answers a query. */
 
 import type { Sliced } from '../../commands/sliced.ts';
+import type { LocalIndexes } from '../../keyspace/indexes/local-indexes.ts';
 import { bucketCountsOf, type StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
-import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import type { Statistics } from '../../search/search.ts';
 import { BY_KEY, type ListRequest, type ReplicaList } from './replica-lists.ts';
@@ -16,7 +16,7 @@ export interface LocalListOptions {
 
 /** The snapshot is taken in the first slice. The list may be revealed once that is durable. */
 export function* listLocally(
-  { indexes }: Keyspace,
+  indexes: LocalIndexes,
   query: StatisticsRequest,
   { request: { limit, isCounted, byKey }, statistics, locked }: LocalListOptions,
 ): Sliced<ReplicaList> {

@@ -6,16 +6,15 @@
 import { CommandError } from '../../commands/errors.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { whenDurable } from '../../engine/store.ts';
+import type { LocalIndexes } from '../../keyspace/indexes/local-indexes.ts';
 import type { IndexFigures, StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
-import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import { databaseOfHead, keyOfHead } from '../../keyspace/rows/row-key.ts';
+import { databaseOfHead, keyOfHead, INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { coversKey } from '../../search/definition.ts';
 import type { Statistics } from '../../search/search.ts';
 import { bytesOf, latin1 } from '../../util/bytes.ts';
 import type { Client } from '../client.ts';
-import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { listLocally } from './local-lists.ts';
 import type { Inspect, QuerySource, Replicas } from './query-run.ts';
 import type { ListRequest, ReplicaList } from './replica-lists.ts';
@@ -36,19 +35,19 @@ export function isStaging(view: View, client: Client): boolean {
 
 export class OwnSource implements QuerySource, Replicas {
   readonly count = 1;
-  private readonly keyspace: Keyspace;
+  private readonly indexes: LocalIndexes;
   private readonly query: StatisticsRequest;
   private readonly view: View;
   private readonly isInTransaction: boolean;
   /** The dispatcher holds the reply back until everything up to this sequence number is durable. */
   private readonly firstSequence: number;
 
-  constructor(keyspace: Keyspace, { view, client }: Caller, query: StatisticsRequest) {
-    this.keyspace = keyspace;
+  constructor(indexes: LocalIndexes, { view, client }: Caller, query: StatisticsRequest) {
+    this.indexes = indexes;
     this.query = query;
     this.view = view;
     this.isInTransaction = isStaging(view, client);
-    this.firstSequence = keyspace.store.lastSequence;
+    this.firstSequence = indexes.store.lastSequence;
   }
 
   bucketOf(): number {
@@ -64,11 +63,11 @@ export class OwnSource implements QuerySource, Replicas {
   }
 
   statistics(): Sliced<Statistics> {
-    return this.keyspace.indexes.statistics(this.query);
+    return this.indexes.statistics(this.query);
   }
 
   figures(): Sliced<IndexFigures> {
-    return untilLoaded(() => this.keyspace.indexes.figures(this.query.search.definition));
+    return untilLoaded(() => this.indexes.figures(this.query.search.definition));
   }
 
   withReplicas<T>(work: (replicas: Replicas) => Sliced<T>): Sliced<T> {
@@ -80,7 +79,7 @@ export class OwnSource implements QuerySource, Replicas {
     if (this.isFlushed) {
       return [{ matches: [], hasMore: false, counts: [], locked: new Map(staged.map((key) => [key, false])) }];
     }
-    const list = yield* listLocally(this.keyspace, this.query, { request, statistics, locked: staged });
+    const list = yield* listLocally(this.indexes, this.query, { request, statistics, locked: staged });
     yield* this.untilDurable();
     return [list];
   }
@@ -88,7 +87,7 @@ export class OwnSource implements QuerySource, Replicas {
   *tables(request: TableRequest): Sliced<readonly TableAnswer[]> {
     const locked = this.beginSearch();
     if (this.isFlushed) return [{ kind: 'unavailable' }];
-    const answer = yield* this.keyspace.indexes.table({ ...this.query, ...request, locked });
+    const answer = yield* this.indexes.table({ ...this.query, ...request, locked });
     yield* this.untilDurable();
     return [answer];
   }
@@ -129,7 +128,7 @@ export class OwnSource implements QuerySource, Replicas {
 
   /** A later slice may have seen newer writes, which no reply may show before they are durable. */
   private *untilDurable(): Sliced<void> {
-    const { store } = this.keyspace;
+    const { store } = this.indexes;
     const { lastSequence } = store;
     if (lastSequence > this.firstSequence && lastSequence > store.durableSequence)
       yield whenDurable(store, lastSequence);

@@ -16,9 +16,9 @@
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Order, type Ranked } from '../../search/search.ts';
 import { assert, must } from '../../util/assert.ts';
+import type { Buckets } from '../cluster/search/replica-choice.ts';
 import {
   agreedCounts,
-  type Buckets,
   BY_KEY,
   type Candidate,
   type ListRequest,

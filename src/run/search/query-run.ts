@@ -10,8 +10,9 @@ import type { ByteText } from '../../search/byte-text.ts';
 import { matchTask } from '../../keyspace/indexes/document-tasks.ts';
 import { type Match, NO_STATISTICS, type Search, type Statistics } from '../../search/search.ts';
 import { assert, AssertionError, unreachable } from '../../util/assert.ts';
+import type { Buckets } from '../cluster/search/replica-choice.ts';
 import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEffect, type QueryEvent } from './query-core.ts';
-import { type Buckets, BY_KEY, type ListRequest, lockedKeys, mergeLists, type ReplicaList } from './replica-lists.ts';
+import { BY_KEY, type ListRequest, lockedKeys, mergeLists, type ReplicaList } from './replica-lists.ts';
 import type { Caller, Hit, Load, Matches, Page, PageRequest } from './search-service.ts';
 import type { TableAnswer, TableRequest } from '../../keyspace/indexes/table.ts';
 

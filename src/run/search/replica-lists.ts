@@ -4,15 +4,9 @@ import type { BucketCount } from '../../keyspace/indexes/local-search.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compareRanked, type Order, type Ranked } from '../../search/search.ts';
 import { assert } from '../../util/assert.ts';
+import type { Buckets } from '../cluster/search/replica-choice.ts';
 
 export const BY_KEY: Order = { by: 'key', isDescending: false };
-
-/** A bucket is a set of slots for which the same replicas are asked. */
-export interface Buckets {
-  bucketOf(key: ByteText): number;
-  /** How many replicas are asked for the bucket. */
-  replicasOf(bucket: number): number;
-}
 
 export interface ListRequest {
   readonly limit: number;

@@ -2,12 +2,13 @@
 
 import { CommandError } from '../../commands/errors.ts';
 import { mayUseFeature, requireFeature } from '../../commands/features.ts';
-import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
 import { ErrorReply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import type { Env } from '../../env/env.ts';
+import type { LocalIndexes } from '../../keyspace/indexes/local-indexes.ts';
 import type { IndexFigures, StatisticsRequest } from '../../keyspace/indexes/local-search.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import type { IndexDefinition } from '../../search/definition.ts';
@@ -28,6 +29,7 @@ import {
   withoutIndex,
 } from './catalog.ts';
 import { CatalogStore, checkMayChangeCatalog } from './catalog-store.ts';
+import { CursorTable } from './cursor-table.ts';
 import { isStaging, OwnSource } from './own-source.ts';
 import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService, Tuples } from './search-service.ts';
@@ -67,7 +69,7 @@ const DROP_ALL: CatalogChange = (catalog) => (catalog.length === 0 ? catalog : N
 /** What it needs of the server. */
 export interface SearchServer extends AccessServer {
   readonly shared: SharedValues;
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
+  readonly env: Env;
   readonly keyspace: Keyspace;
 }
 
@@ -78,18 +80,23 @@ export const CLUSTER_SOURCE = hook<NewSource>('cluster source', 'cluster');
 
 export class Searches implements SearchService {
   readonly catalog: CatalogStore;
+  readonly indexes: LocalIndexes;
+  readonly cursors: CursorTable;
   /** Tells of each command that uses an index. */
   readonly onUsed = new Emitter<[IndexDefinition]>();
   private readonly clusterSource: () => NewSource;
   private readonly runner: () => LocalRunner;
   private readonly server: SearchServer;
 
-  constructor(server: SearchServer) {
+  constructor(server: SearchServer, indexes: LocalIndexes) {
     const { keyspace } = server;
     this.server = server;
     this.runner = keyspace.hooks.later(LOCAL_RUNNER);
     this.clusterSource = keyspace.hooks.later(CLUSTER_SOURCE);
     this.catalog = new CatalogStore(server.shared, keyspace);
+    this.catalog.value.onChange.listen((catalog) => indexes.follow(catalog));
+    this.indexes = indexes;
+    this.cursors = new CursorTable(server.env);
   }
 
   *find(caller: Caller, name: ByteText): Sliced<Index | undefined> {
@@ -191,7 +198,7 @@ export class Searches implements SearchService {
   private sourceFor(caller: Caller, { id }: Index, search: Search): QuerySource {
     const { view, client } = caller;
     const query = { id, search, nowMs: view.expiryMs };
-    if (!view.isGiven) return new OwnSource(this.server.keyspace, caller, query);
+    if (!view.isGiven) return new OwnSource(this.indexes, caller, query);
     return this.clusterSource()(client, query);
   }
 

@@ -5,7 +5,8 @@ import { type Chunk, selectTuples, type Table } from '../../keyspace/indexes/tab
 import { slotOfAddress } from '../../keyspace/segments/columns.ts';
 import type { ByteText } from '../../search/byte-text.ts';
 import { budget, Pacer } from '../../util/budget.ts';
-import { agreedCounts, type Buckets } from './replica-lists.ts';
+import type { Buckets } from '../cluster/search/replica-choice.ts';
+import { agreedCounts } from './replica-lists.ts';
 
 export interface Agreement<U> {
   /** The tuples of the buckets or keys for which all asked replicas have the same ones, once. */

@@ -2,8 +2,6 @@
 
 import type { Sliced } from '../../commands/sliced.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import { isLongQuery } from '../../keyspace/indexes/query-job.ts';
-import type { Search } from '../../search/search.ts';
 
 /** Returns the promise's value, or throws its error. */
 export function* awaited<T>(promise: Promise<T>): Sliced<T> {
@@ -30,11 +28,4 @@ export function* untilLoaded<T>(attempt: () => T): Sliced<T> {
       yield thrown.load();
     }
   }
-}
-
-/** Runs `prepare`, which compiles a query with `compileInTime`. After a long query it lets other clients run. */
-export function* whenCompiled<T extends { readonly search: Search }>(prepare: () => T): Sliced<T> {
-  const prepared = yield* untilLoaded(prepare);
-  if (isLongQuery(prepared.search.request)) yield undefined;
-  return prepared;
 }

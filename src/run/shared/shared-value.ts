@@ -5,6 +5,7 @@
  * Invariant: the copy only moves forward, unless the restore of a backup has replaced the value.
  */
 
+import { RESTORING } from '../../commands/errors-server.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks } from '../../commands/sliced.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -21,7 +22,6 @@ import { must } from '../../util/assert.ts';
 import { utf8, copyOf } from '../../util/bytes.ts';
 import { Emitter } from '../../util/emitter.ts';
 import type { Hooked } from '../../util/hooks.ts';
-import { RESTORING } from '../restore/node-restore.ts';
 import { untilLoaded } from '../search/waiting.ts';
 import type { SharedRegisters, Stored } from './shared-store.ts';
 

@@ -5,7 +5,6 @@ import { MapReply, OK, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
 import { type Cursor, MAX_IDLE_MS } from '../../run/search/cursor-table.ts';
 import type { Caller, Hit, Index, Load } from '../../run/search/search-service.ts';
-import type { Server } from '../../run/server-state.ts';
 import { parseAggregation } from '../../search/aggregate/aggregate-parser.ts';
 import { completeRow } from '../../search/aggregate/loads.ts';
 import { Pipeline, type Results } from '../../search/aggregate/pipeline.ts';
@@ -13,7 +12,6 @@ import type { Aggregation } from '../../search/aggregate/plan.ts';
 import { isList, type ResultRow, scalarText, type Value } from '../../search/aggregate/value.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import type { ByteText } from '../../search/byte-text.ts';
-import type { ServerCommand } from '../server-command.ts';
 import { ContentReader } from './contents.ts';
 import {
   bulk,
@@ -25,14 +23,14 @@ import {
   type PreparedQuery,
   textsOf,
   withTimeout,
+  type SearchCommand,
 } from './ft-row.ts';
 import { resultsMap } from './search-reply.ts';
 import { budget } from '../../util/budget.ts';
 import { inspectRow, stampOf } from '../../keyspace/indexes/view-document.ts';
 import { loadsTask } from './content-tasks.ts';
 import { ReplyRows } from '../../commands/reply-rows.ts';
-import { whenCompiled } from '../../run/search/waiting.ts';
-import { compileInTime } from '../../keyspace/indexes/query-job.ts';
+import { compileInTime, whenCompiled } from '../../keyspace/indexes/query-job.ts';
 import { ColumnPage } from '../../search/aggregate/column-page.ts';
 import { isProjectable } from '../../keyspace/segments/query/part-table.ts';
 import { distanceNames } from '../../search/compile.ts';
@@ -41,7 +39,7 @@ import type { ValuesProjection } from '../../search/projection.ts';
 /** Rows in each reply of a cursor without COUNT, as in Redis. */
 const DEFAULT_COUNT = 1000;
 
-export const ftAggregateCommands: readonly ServerCommand[] = [
+export const ftAggregateCommands: readonly SearchCommand[] = [
   ftRow({
     name: 'ft.aggregate',
     arity: -3,
@@ -88,18 +86,18 @@ function* aggregate(call: Call, index: Index, aggregation: Aggregation): Sliced<
   const cursor: Cursor = {
     indexId: index.id,
     pipeline: new Pipeline(aggregation, (bound) => Math.floor(server.env.random.next() * bound)),
-    nextPage: pagesOf(server, index, aggregation),
+    nextPage: pagesOf(call, index, aggregation),
     timeoutMs: aggregation.timeoutMs,
     maxIdleMs: Math.min(options?.maxIdleMs ?? Infinity, MAX_IDLE_MS),
     count: options === undefined ? Infinity : (options.count ?? DEFAULT_COUNT),
   };
   const { reply, isLast } = yield* read(call, cursor);
   if (options === undefined) return reply;
-  return [reply, isLast ? 0 : server.cursors.open(cursor)];
+  return [reply, isLast ? 0 : call.searches.cursors.open(cursor)];
 }
 
 function* cursorCommand(call: Call): Sliced<Reply> {
-  const { cursors } = call.server;
+  const { cursors } = call.searches;
   const subcommand = call.args.upper(1);
   if (!['READ', 'DEL', 'GC'].includes(subcommand)) throw new CommandError('Unknown subcommand');
   const [name = '', idText = '', ...rest] = textsOf(call.args, 2);
@@ -107,7 +105,7 @@ function* cursorCommand(call: Call): Sliced<Reply> {
   const reader = new ArgumentReader(rest);
   const count = subcommand === 'READ' && reader.take('COUNT') ? reader.integer('COUNT', 1) : undefined;
   if (!reader.isAtEnd) throw new CommandError(wrongArity('ft.cursor'));
-  const index = yield* call.server.search.find(call, name);
+  const index = yield* call.searches.find(call, name);
   if (index === undefined) throw new CommandError(`${name}: no such index`);
   // Timers close idle cursors, so there is never one to collect.
   if (subcommand === 'GC') return 0;
@@ -148,12 +146,12 @@ export function* fill(
 }
 
 /** KNN has a single page: its nearest documents. */
-function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor['nextPage'] {
+function pagesOf({ server, searches }: Call, index: Index, aggregation: Aggregation): Cursor['nextPage'] {
   const { search, loads } = aggregation;
   const projection = projectionOf(aggregation);
   if (projection !== undefined && server.keyspace.features.isOn('search-segments')) {
     const names = loads.map(({ name }) => name);
-    const tuples = server.search.tuples(index, search, projection);
+    const tuples = searches.tuples(index, search, projection);
     return function* (caller) {
       const chunk = yield* tuples.next(caller);
       return chunk && new ColumnPage(names, chunk.columns, chunk.stamps);
@@ -163,7 +161,7 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
   const rowOf = (hit: Hit<ResultRow>): ResultRow =>
     completeRow(hit.contents, hit, loads, search.request.showsScores === true);
   if (search.nearest === undefined) {
-    const matches = server.search.matches(index, search, load);
+    const matches = searches.matches(index, search, load);
     return function* (caller) {
       return (yield* matches.next(caller))?.map(rowOf);
     };
@@ -174,7 +172,7 @@ function pagesOf(server: Server, index: Index, aggregation: Aggregation): Cursor
   let isRead = false;
   return function* (caller) {
     if (isRead) return undefined;
-    const { hits } = yield* server.search.search(caller, index, search, {
+    const { hits } = yield* searches.search(caller, index, search, {
       offset: 0,
       limit: count,
       atMost: count,

@@ -2,9 +2,8 @@
 
 import { DecimalReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
-import { compileInTime } from '../../keyspace/indexes/query-job.ts';
+import { compileInTime, whenCompiled } from '../../keyspace/indexes/query-job.ts';
 import type { Index } from '../../run/search/search-service.ts';
-import { whenCompiled } from '../../run/search/waiting.ts';
 import { KEY_PROPERTY, SCORE_PROPERTY } from '../../search/aggregate/loads.ts';
 import { Pipeline } from '../../search/aggregate/pipeline.ts';
 import type { Aggregation } from '../../search/aggregate/plan.ts';
@@ -13,7 +12,6 @@ import { fuse, similarityOf } from '../../search/fusion.ts';
 import { type Hybrid, parseHybrid } from '../../search/hybrid-parser.ts';
 import type { Search } from '../../search/search.ts';
 import { budget } from '../../util/budget.ts';
-import type { ServerCommand } from '../server-command.ts';
 import { fieldsReply, fill, loaderOf } from './ft-aggregate.ts';
 import {
   type Call,
@@ -24,10 +22,11 @@ import {
   type PreparedQuery,
   textsOf,
   withTimeout,
+  type SearchCommand,
 } from './ft-row.ts';
 import { ReplyRows } from '../../commands/reply-rows.ts';
 
-export const ftHybridCommand: ServerCommand = ftRow({
+export const ftHybridCommand: SearchCommand = ftRow({
   name: 'ft.hybrid',
   arity: -7,
   readsDocuments: true,
@@ -79,7 +78,7 @@ function* fusedRows(call: Call, index: Index, hybrid: Hybrid): Sliced<ResultRow[
   const { aggregation, window, metric, scoreNames } = hybrid;
   const load = loaderOf(aggregation);
   const best = (search: Search, limit = search.nearest?.count ?? window) =>
-    call.server.search.search(call, index, search, { offset: 0, limit, atMost: limit, load });
+    call.searches.search(call, index, search, { offset: 0, limit, atMost: limit, load });
   const texts = yield* best(aggregation.search);
   const vectors = yield* best(hybrid.vectors);
   const similar = vectors.hits.map((hit) => ({ ...hit, score: similarityOf(metric, hit.sortValue as number) }));

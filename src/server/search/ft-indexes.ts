@@ -8,13 +8,12 @@ import { UNKNOWN_INDEX } from '../../run/search/catalog.ts';
 import { alterDefinition, parseCreate } from '../../search/create-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
 import { groupsByWord, withSynonyms } from '../../search/synonyms.ts';
-import type { ServerCommand } from '../server-command.ts';
-import { bulk, type Call, type FtRow, ftRow, indexNamed, textsOf } from './ft-row.ts';
+import { bulk, type Call, type FtRow, ftRow, indexNamed, textsOf, type SearchCommand } from './ft-row.ts';
 import { completed, stampToSkip } from './index-options.ts';
 
 function* create(call: Call): Sliced<Reply> {
   if (call.client.database !== 0) throw new CommandError('Cannot create index on db != 0');
-  yield* call.server.search.create(call, yield* completed(call, parseCreate(textsOf(call.args, 1))));
+  yield* call.searches.create(call, yield* completed(call, parseCreate(textsOf(call.args, 1))));
   return OK;
 }
 
@@ -22,7 +21,7 @@ function* alter(call: Call): Sliced<Reply> {
   const skips = call.args.upper(2) === 'SKIPINITIALSCAN';
   const words = textsOf(call.args, skips ? 3 : 2);
   const stamp = skips ? yield* stampToSkip(call) : undefined;
-  yield* call.server.search.alter(call, call.args.text(1), (before) => alterDefinition(before, words, stamp));
+  yield* call.searches.alter(call, call.args.text(1), (before) => alterDefinition(before, words, stamp));
   return OK;
 }
 
@@ -40,21 +39,21 @@ function hasOption({ args }: Call, option: string): boolean {
 function* drop(call: Call, mayDelete: boolean): Sliced<Reply> {
   const deletesKeys = mayDelete && call.args.text(call.args.count - 1) !== KEYS_FOLLOW;
   if (deletesKeys && call.server.following.isOn && !call.client.isSource) throw new CommandError(READ_ONLY);
-  yield* call.server.search.drop(call, call.args.text(1), { deletesKeys });
+  yield* call.searches.drop(call, call.args.text(1), { deletesKeys });
   return OK;
 }
 
 function* setAlias(call: Call, mayMove: boolean): Sliced<Reply> {
-  yield* call.server.search.setAlias(call, call.args.text(1), call.args.text(2), { mayMove });
+  yield* call.searches.setAlias(call, call.args.text(1), call.args.text(2), { mayMove });
   return OK;
 }
 
 function* updateSynonyms(call: Call): Sliced<Reply> {
-  const { args, server } = call;
+  const { args, searches } = call;
   // Queries are expanded with the synonyms, so there is no scan to skip.
   const words = textsOf(args, args.upper(3) === 'SKIPINITIALSCAN' ? 4 : 3);
   const group = args.text(2);
-  yield* server.search.alter(call, args.text(1), (before) => withSynonyms(before, group, words));
+  yield* searches.alter(call, args.text(1), (before) => withSynonyms(before, group, words));
   return OK;
 }
 
@@ -114,7 +113,7 @@ const rows: readonly FtRow[] = [
     since: '2.0.0',
     complexity: 'O(N) for N indexes',
     *run(call) {
-      return new SetReply((yield* call.server.search.list(call)).map(({ definition }) => bulk(definition.name)));
+      return new SetReply((yield* call.searches.list(call)).map(({ definition }) => bulk(definition.name)));
     },
   },
   {
@@ -143,7 +142,7 @@ const rows: readonly FtRow[] = [
     since: '1.0.0',
     writes: true,
     *run(call) {
-      yield* call.server.search.deleteAlias(call, call.args.text(1));
+      yield* call.searches.deleteAlias(call, call.args.text(1));
       return OK;
     },
   },
@@ -210,4 +209,4 @@ function replicatedForm(row: FtRow): FtRow[] {
   return [{ ...row, name, run, summary: `${row.name.toUpperCase()}, as Redis sends it to its replicas.` }];
 }
 
-export const ftIndexCommands: readonly ServerCommand[] = [...rows, ...rows.flatMap(replicatedForm)].map(ftRow);
+export const ftIndexCommands: readonly SearchCommand[] = [...rows, ...rows.flatMap(replicatedForm)].map(ftRow);

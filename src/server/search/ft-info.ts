@@ -9,8 +9,7 @@ import { type Column, valuesOf } from '../../search/column.ts';
 import { type ByteText, compareText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { type Attribute, attributeNamed, type IndexDefinition } from '../../search/definition.ts';
-import type { ServerCommand } from '../server-command.ts';
-import { bulk, type Call, ftRow, indexNamed, labeled } from './ft-row.ts';
+import { bulk, type Call, ftRow, indexNamed, labeled, type SearchCommand } from './ft-row.ts';
 import { BulksReply } from '../../commands/collections/bulks-reply.ts';
 import { sortSliced } from '../../commands/keys/sort-sliced.ts';
 
@@ -36,8 +35,8 @@ function optional(label: string, text: ByteText | undefined): Entry[] {
 function* info(call: Call): Sliced<Reply> {
   const index = yield* indexNamed(call, UNKNOWN_INDEX);
   const { definition } = index;
-  const { documents, entries, failures, lastFailure, slots, builtSlots } = yield* call.server.search.info(call, index);
-  const cursors = call.server.cursors.counts(index.id);
+  const { documents, entries, failures, lastFailure, slots, builtSlots } = yield* call.searches.info(call, index);
+  const cursors = call.searches.cursors.counts(index.id);
   const stopWords: Entry[] =
     definition.stopWords === undefined ? [] : [['stopwords_list', definition.stopWords.map(bulk)]];
   return labeled([
@@ -162,7 +161,7 @@ function* tagValues(call: Call): Sliced<Reply> {
   if (definition.attributes[position]?.type !== 'TAG') throw new CommandError('Not a tag field');
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
   const selectors = [{ attributes: [position], pattern: { kind: 'prefix', text: '' } } as const];
-  const tuples = call.server.search.tuples(index, everything, { kind: 'terms', selectors, isDistinct: true });
+  const tuples = call.searches.tuples(index, everything, { kind: 'terms', selectors, isDistinct: true });
   const maximum = call.server.config.get('search-max-search-results');
   const tags = new Set<ByteText>();
   let seen = 0;
@@ -183,7 +182,7 @@ function* tagValues(call: Call): Sliced<Reply> {
   return reply;
 }
 
-export const ftInfoCommands: readonly ServerCommand[] = [
+export const ftInfoCommands: readonly SearchCommand[] = [
   ftRow({
     name: 'ft.info',
     arity: 2,

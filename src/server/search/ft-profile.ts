@@ -4,14 +4,13 @@ import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { DecimalReply, type Reply } from '../../commands/reply.ts';
 import type { Sliced } from '../../commands/sliced.ts';
+import { whenCompiled } from '../../keyspace/indexes/query-job.ts';
 import { ArgumentReader } from '../../search/argument-reader.ts';
 import { explain } from '../../search/explain.ts';
-import type { ServerCommand } from '../server-command.ts';
 import { prepareAggregation } from './ft-aggregate.ts';
-import { bulk, type Call, ftRow, indexNamed, labeled, textsOf } from './ft-row.ts';
+import { bulk, type Call, ftRow, indexNamed, labeled, textsOf, type SearchCommand } from './ft-row.ts';
 import { prepareHybrid } from './ft-hybrid.ts';
 import { prepareSearch } from './ft-search.ts';
-import { whenCompiled } from '../../run/search/waiting.ts';
 
 const PREPARERS = new Map([
   ['SEARCH', prepareSearch],
@@ -48,7 +47,7 @@ function* profile(call: Call): Sliced<Reply> {
       'Iterators profile',
       labeled([
         ['Query', explain(query.search).map(bulk)],
-        ['Access', server.keyspace.indexes.explain(query.search).map(bulk)],
+        ['Access', call.searches.indexes.explain(query.search).map(bulk)],
       ]),
     ],
   ]);
@@ -67,7 +66,7 @@ function milliseconds(microseconds: number): Reply {
   return new DecimalReply(String(Math.round(microseconds) / 1000));
 }
 
-export const ftProfileCommand: ServerCommand = ftRow({
+export const ftProfileCommand: SearchCommand = ftRow({
   name: 'ft.profile',
   arity: -5,
   readsDocuments: true,

@@ -1,6 +1,7 @@
 /** What the handlers of the FT.* commands share. */
 
 import type { Args } from '../../commands/args.ts';
+import type { Command } from '../../commands/command.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
 import { isOrWas, outdatedError, type ScriptQuery } from '../../commands/script-query.ts';
@@ -9,21 +10,25 @@ import { noEvents } from '../../commands/events.ts';
 import type { Env } from '../../env/env.ts';
 import { JsonError } from '../../json/value.ts';
 import { coveredRowsOf } from '../../keyspace/indexes/covered-rows.ts';
-import { INDEXED_DATABASE } from '../../keyspace/indexes/local-indexes.ts';
+import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Caller, Index } from '../../run/search/search-service.ts';
-import type { Server } from '../../run/server-state.ts';
+import type { Searches } from '../../run/search/searches.ts';
 import { type ByteText, encodeText } from '../../search/byte-text.ts';
 import type { QueryOptions } from '../../search/request-parser.ts';
 import { SearchError } from '../../search/search-error.ts';
 import type { Search } from '../../search/search.ts';
-import type { ServerCommand, ServerContext } from '../server-command.ts';
+import type { ServerContext } from '../server-command.ts';
 import { budget } from '../../util/budget.ts';
 import { latin1 } from '../../util/bytes.ts';
 
-/** One call of an FT.* command. */
-export interface Call extends Caller {
-  readonly server: Server;
+export interface SearchContext extends ServerContext {
+  readonly searches: Searches;
 }
+
+export type SearchCommand = Command<SearchContext>;
+
+/** One call of an FT.* command. */
+export type Call = Caller & SearchContext;
 
 /** A call of FT.SEARCH or FT.AGGREGATE whose arguments have been parsed. */
 export interface PreparedQuery {
@@ -49,7 +54,7 @@ export interface FtRow {
   readonly run: (call: Call) => Sliced<Reply>;
 }
 
-export function ftRow(row: FtRow): ServerCommand {
+export function ftRow(row: FtRow): SearchCommand {
   const { name, arity, syntax, summary, since, complexity = 'O(1)', writes, categories = [], run } = row;
   return {
     name,
@@ -61,9 +66,9 @@ export function ftRow(row: FtRow): ServerCommand {
     categories: ['search', ...categories],
     doc: { summary, since, group: 'search', complexity },
     ...(row.readsDocuments && { inScript: queryInScript }),
-    *runSliced(view, args, { client, server }) {
+    *runSliced(view, args, { client, server, searches }) {
       try {
-        return yield* run({ view, args, client, server });
+        return yield* run({ view, args, client, server, searches });
       } catch (error) {
         if (error instanceof SearchError) throw new CommandError(error.message);
         throw error instanceof JsonError ? new CommandError(`ERR ${encodeText(error.message)}`) : error;
@@ -73,11 +78,11 @@ export function ftRow(row: FtRow): ServerCommand {
 }
 
 /** The replicas search their indexes, which lack what the script has written. */
-function queryInScript({ args, writes, ask }: ScriptQuery<ServerContext>): Reply {
+function queryInScript({ args, writes, ask }: ScriptQuery<SearchContext>): Reply {
   const written = writes.all(INDEXED_DATABASE);
   if (written.length === 0) return ask();
-  const [type, ...prefixes] = ask(function* (view, words, { client, server }) {
-    const index = yield* server.search.find({ view, args: words, client }, words.text(1));
+  const [type, ...prefixes] = ask(function* (view, words, { client, searches }) {
+    const index = yield* searches.find({ view, args: words, client }, words.text(1));
     return index === undefined ? [] : [coveredRowsOf(index.definition).type, ...index.definition.prefixes];
   }) as [number, ...ByteText[]];
   if (prefixes.some((prefix) => written.some((each) => isOrWas(type, each) && latin1(each.key).startsWith(prefix))))
@@ -94,7 +99,7 @@ export function textsOf(args: Args, first: number): ByteText[] {
 
 /** The index that argument 1 names. Clients compare the errors, which differ between commands. */
 export function* indexNamed(call: Call, unknown = `${call.args.text(1)}: no such index`): Sliced<Index> {
-  const index = yield* call.server.search.find(call, call.args.text(1));
+  const index = yield* call.searches.find(call, call.args.text(1));
   if (index === undefined) throw new CommandError(unknown);
   return index;
 }

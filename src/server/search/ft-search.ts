@@ -13,7 +13,6 @@ import { MAX_LISTED } from '../../search/limits.ts';
 import { distanceIn } from '../../search/match.ts';
 import { parseSearchOptions, type Returned, type SearchOptions } from '../../search/request-parser.ts';
 import { compareRanked, type Order, type Search } from '../../search/search.ts';
-import type { ServerCommand } from '../server-command.ts';
 import { type Content, ContentReader, returnedTask } from './contents.ts';
 import {
   bulk,
@@ -24,13 +23,13 @@ import {
   type PreparedQuery,
   textsOf,
   withTimeout,
+  type SearchCommand,
 } from './ft-row.ts';
 import { type Loaded, searchReply } from './search-reply.ts';
 import { budget } from '../../util/budget.ts';
 import type { DocumentTask } from '../../keyspace/indexes/document-job.ts';
 import { isIndexedTask, sortValueTask } from './content-tasks.ts';
-import { whenCompiled } from '../../run/search/waiting.ts';
-import { compileInTime } from '../../keyspace/indexes/query-job.ts';
+import { compileInTime, whenCompiled } from '../../keyspace/indexes/query-job.ts';
 
 interface Prepared {
   readonly index: Index;
@@ -63,7 +62,7 @@ function* search(call: Call, prepared: Prepared): Sliced<Reply> {
 }
 
 function* pageOf(call: Call, { index, options, search: compiled }: Prepared): Sliced<Page<Loaded>> {
-  const service = call.server.search;
+  const service = call.searches;
   const { offset, limit } = options;
   const order = requestedOrder(compiled.definition, compiled.request, compiled);
   const load = loaderOf(compiled, options, order);
@@ -121,7 +120,7 @@ function* contentsOfKeys(call: Call): Sliced<Reply> {
   if (keys.length > MAX_LISTED) throw new CommandError(`FT.MGET is limited to ${MAX_LISTED} keys`);
   const reader = new ContentReader(index.definition, 1);
   const isIndexed = isIndexedTask(index.definition);
-  return yield* call.server.search.read(call, index, keys, (view, row) => {
+  return yield* call.searches.read(call, index, keys, (view, row) => {
     if (inspectRow(view, row, isIndexed) === undefined) return null;
     return reader.whole(view, row).flatMap(({ name, value }) => [bulk(name), bulk(value ?? '')]);
   });
@@ -132,13 +131,13 @@ function* explanation(call: Call): Sliced<ByteText[]> {
   const showsAccess = call.args.count > 3 && call.args.upper(3) === 'WITHACCESS';
   const index = yield* indexNamed(call);
   const { search: compiled } = yield* whenCompiled(() => prepare(call, index, textsOf(call.args, showsAccess ? 4 : 3)));
-  const access = showsAccess ? call.server.keyspace.indexes.explain(compiled) : [];
+  const access = showsAccess ? call.searches.indexes.explain(compiled) : [];
   return [...explain(compiled), ...access, ''];
 }
 
 const EXPLAIN_SYNTAX = 'index query [WITHACCESS] [PARAMS count:i (name value)...] [DIALECT dialect:i]';
 
-export const ftSearchCommands: readonly ServerCommand[] = [
+export const ftSearchCommands: readonly SearchCommand[] = [
   ftRow({
     name: 'ft.search',
     arity: -3,

@@ -11,8 +11,17 @@ import type { ByteText } from '../../search/byte-text.ts';
 import { compileSearch } from '../../search/compile.ts';
 import { parseQueryOption, type QueryOptions } from '../../search/request-parser.ts';
 import { type Correction, SpellingCheck, type QueryWord } from '../../search/spelling.ts';
-import type { ServerCommand } from '../server-command.ts';
-import { bulk, type Call, defaultOptions, ftRow, indexNamed, labeled, textsOf, withTimeout } from './ft-row.ts';
+import {
+  bulk,
+  type Call,
+  defaultOptions,
+  ftRow,
+  indexNamed,
+  labeled,
+  textsOf,
+  withTimeout,
+  type SearchCommand,
+} from './ft-row.ts';
 import { Pacer } from '../../util/budget.ts';
 import type { TermSelector } from '../../search/projection.ts';
 
@@ -51,7 +60,7 @@ function* readDictionary(call: Call, index: Index, name: ByteText): Sliced<reado
   if (!call.client.context.mayRead('ft.spellcheck', bulk(name))) {
     throw new CommandError('NOPERM User does not have the required permissions to read the dictionary');
   }
-  const [words = []] = yield* call.server.search.read(call, index, [name], dictionaryWords);
+  const [words = []] = yield* call.searches.read(call, index, [name], dictionaryWords);
   if (words.length === 0) throw new CommandError(`Dict does not exist: ${name}`);
   return words;
 }
@@ -69,7 +78,7 @@ function* correct(call: Call, index: Index, options: SpellingOptions): Sliced<Co
     }
   }
   const everything = compileSearch(definition, { query: '*', dialect: 2, isUnordered: true });
-  const service = call.server.search;
+  const service = call.searches;
   // The words that some document has need no suggestions, and would have the most.
   for (const isDistinct of [true, false]) {
     const words = check.unknownWords;
@@ -109,7 +118,7 @@ function* spellcheck(call: Call): Sliced<Reply> {
   return labeled([['results', new MapReply(results)]]);
 }
 
-export const ftSpellcheckCommand: ServerCommand = ftRow({
+export const ftSpellcheckCommand: SearchCommand = ftRow({
   name: 'ft.spellcheck',
   arity: -3,
   readsDocuments: true,

@@ -10,17 +10,10 @@
 import { DamagedError } from '../../cluster/byte-cursor.ts';
 import { messageOf } from '../../env/env.ts';
 import type { SavedDictionary, SavedIndex } from '../../rdb/redisearch.ts';
+import { definitionWords } from '../../run/search/saved-index.ts';
 import { parseCreate } from '../../search/create-parser.ts';
 import { outcomeOf } from '../command-stream.ts';
-import {
-  bytesOfWords,
-  createCommand,
-  definitionWords,
-  dictionaryCommand,
-  indexName,
-  laterCommands,
-  translate,
-} from '../index-words.ts';
+import { bytesOfWords, createCommand, dictionaryCommand, indexName, laterCommands, translate } from '../index-words.ts';
 import { CannotApply, failureOf, type FollowDeps, sourceStream } from './follow-deps.ts';
 
 /** A message is logged once, as long as there are no more than this many different ones. */

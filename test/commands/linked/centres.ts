@@ -10,11 +10,11 @@ import { Head, readHead } from '../../../src/keyspace/rows/head.ts';
 import { readNow } from '../../../src/keyspace/rows/read-now.ts';
 import { headKey, keyOfHead } from '../../../src/keyspace/rows/row-key.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
-import type { LinkedRows, Part } from '../../../src/run/linked/linked-rows.ts';
-import { allCommands } from '../../../src/server/all-commands.ts';
+import { type Part, LinkedRows } from '../../../src/run/linked/linked-rows.ts';
 import { bytesOf, latin1 } from '../../../src/util/bytes.ts';
 import { CommandRunner } from '../../support/command-runner.ts';
 import { LOCAL_RUNNER } from '../../../src/run/local-runner.ts';
+import { commandsOfNode } from '../../support/node-commands.ts';
 
 export class TestCentre extends CommandRunner {
   readonly id: number;
@@ -23,10 +23,10 @@ export class TestCentre extends CommandRunner {
 
   /** All keys are under `conflict crdt`, except those that begin with `sib:` or `local:`. */
   constructor(id: number, count: number) {
-    super(allCommands, id);
+    super(commandsOfNode, id);
     this.id = id;
     this.peers = Array.from({ length: count }, (_, i) => i + 1).filter((peer) => peer !== id);
-    this.rows = this.server.linkedRows;
+    this.rows = new LinkedRows(this.server);
     this.server.hooks.provide(LOCAL_RUNNER, {
       run: (_client, words) => this.reply(...Array.from({ length: words.count }, (_, i) => words.at(i))),
       deleteIndexed: () => Promise.reject(new Error('these centres have no indexes')),

@@ -12,8 +12,8 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { RecentStates } from '../../../src/repl/transactions/recent-states.ts';
 import { RowGuesses } from '../../../src/repl/transactions/row-guesses.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
-import { allCommands } from '../../../src/server/all-commands.ts';
 import { Prng } from '../../sim/prng.ts';
+import { commandsOfNode } from '../../support/node-commands.ts';
 import { advance, exchange, makeCentres, rowOf, settle, type TestCentre, twoCentres } from './centres.ts';
 import { KEYS, randomCommand, withPrefix } from './random-commands.ts';
 
@@ -210,7 +210,7 @@ void test('a node that has not heard of the policy yet keeps a linked row linked
 
 void test('commands that cannot keep their promise are refused by name, and change nothing', async () => {
   const [here] = twoCentres();
-  const refused = allCommands(here.server).filter((command) => whyRefused(command) !== undefined);
+  const refused = commandsOfNode(here.server).filter((command) => whyRefused(command) !== undefined);
   for (const name of ['lpush', 'blmove', 'xadd', 'xreadgroup', 'spop', 'bzmpop', 'hexpire'])
     assert.ok(
       refused.some((command) => command.name === name),

@@ -1,10 +1,10 @@
 /** Checks an index from outside: its records against each other, and its answers against the rows as commands see them. */
 
 import assert from 'node:assert/strict';
+import { NOT_ASKED, slotOfKey } from '../../../src/keyspace/rows/buckets.ts';
 import { bytesOf, latin1 } from '../../../src/util/bytes.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { lookup, type Store } from '../../../src/engine/store.ts';
-import { slotOfKey } from '../../../src/keyspace/indexes/coverage.ts';
 import {
   indexStart,
   RECORD_KEY_AT,
@@ -12,7 +12,7 @@ import {
   recordKind,
   slotOfRecord,
 } from '../../../src/keyspace/indexes/index-keys.ts';
-import { keyHash, type LocalMatches, type LocalSearch, NOT_ASKED } from '../../../src/keyspace/indexes/local-search.ts';
+import { keyHash, type LocalMatches, type LocalSearch } from '../../../src/keyspace/indexes/local-search.ts';
 import { total } from '../../../src/keyspace/indexes/slot-totals.ts';
 import type { StoredIndex } from '../../../src/keyspace/indexes/stored-index.ts';
 import { putEntryChanges } from '../../../src/keyspace/indexes/entries/terms-record.ts';

@@ -1,5 +1,7 @@
 /** A standalone keyspace with commands, indexes and ordered prefixes, over the real engine on a simulated disk. */
 
+import { Searches } from '../../../src/run/search/searches.ts';
+import { searchCommands } from '../../../src/server/search/search-commands.ts';
 import { bytesOf } from '../../../src/util/bytes.ts';
 import { overTicks, type Sliced } from '../../../src/commands/sliced.ts';
 import type { Reply } from '../../../src/commands/reply.ts';
@@ -7,7 +9,7 @@ import type { Engine } from '../../../src/engine/engine.ts';
 import type { EngineOptions } from '../../../src/engine/options.ts';
 import { lookup } from '../../../src/engine/store.ts';
 import { type Env, sleep, tickEnd } from '../../../src/env/env.ts';
-import type { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
+import { LocalIndexes } from '../../../src/keyspace/indexes/local-indexes.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
 import { rowFilterState } from '../../../src/keyspace/rows/row-filter-state.ts';
@@ -17,12 +19,12 @@ import { Client } from '../../../src/run/client.ts';
 import type { ClientConnection } from '../../../src/run/client-connection.ts';
 import { Dispatcher } from '../../../src/run/dispatch.ts';
 import { PendingReply, whenSettled } from '../../../src/run/pending-reply.ts';
-import { Server } from '../../../src/run/server-state.ts';
 import { allCommands } from '../../../src/server/all-commands.ts';
 import { SimDisk } from '../../sim/disk.ts';
 import { openSimEngine } from '../../sim/engine-open.ts';
 import { EventLoop, type Life } from '../../sim/event-loop.ts';
 import { Prng } from '../../sim/prng.ts';
+import { bareServer } from '../../support/bare-server.ts';
 import { argsOf, show } from '../../support/command-runner.ts';
 import { silent } from '../../support/silent-log.ts';
 import { type JobGroup, withJobs } from '../../../src/util/scheduler.ts';
@@ -35,6 +37,7 @@ export class IndexedNode {
   readonly loop = new EventLoop();
   engine!: Engine;
   keyspace!: Keyspace;
+  indexes!: LocalIndexes;
   keysPerSecond = 1_000_000;
   /** The share of lookups of current index records that miss, as with a cold cache and a slow disk. */
   coldShare = 0;
@@ -61,10 +64,6 @@ export class IndexedNode {
     const node = new IndexedNode(seed, { memtableBytes: 1 << 20, ...options });
     await node.open(false);
     return node;
-  }
-
-  get indexes(): LocalIndexes {
-    return this.keyspace.indexes;
   }
 
   get nowMs(): number {
@@ -139,19 +138,21 @@ export class IndexedNode {
     const hlc = new Hlc({ wallMs: () => this.nowMs, ceiling: this.ceiling, persist });
     const keyspace = (this.keyspace = new Keyspace({ store, state, hlc, actor: 1 }));
     keyspace.features.isOn = (feature) => feature !== 'search-segments' || this.allowsSegments;
-    keyspace.indexes.upkeep.limits = this.segmentLimits;
+    const indexes = (this.indexes = new LocalIndexes(store, state, (feature) => keyspace.features.isOn(feature)));
+    indexes.upkeep.limits = this.segmentLimits;
     const parts = withJobs({ clock: loop.clock, timers: life, random, log: silent });
     this.jobs = parts.jobs;
     const env = parts as Partial<Env> as Env;
-    const server = new Server({ env, keyspace, values: store });
+    const server = bareServer({ env, keyspace, values: store });
     keyspace.features.isHeld = true;
-    this.dispatcher = new Dispatcher(server, allCommands(server));
+    const searches = new Searches(server, indexes);
+    this.dispatcher = new Dispatcher(server, allCommands(server, { aboutServer: searchCommands(() => searches) }));
     server.setCommands(this.dispatcher.table.rows);
     const connection = { isOpen: true } as ClientConnection;
     this.client = new Client({ id: 1, server, connection, nowMs: this.nowMs, authenticated: true });
-    await loop.settle(keyspace.indexes.load(hasLostRecords));
+    await loop.settle(indexes.load(hasLostRecords));
     await loop.settle(keyspace.order.load());
     new Upkeep(env, keyspace, () => this.keysPerSecond).start();
-    keyspace.indexes.start({ env, keysPerSecond: () => this.keysPerSecond });
+    indexes.start({ env, keysPerSecond: () => this.keysPerSecond });
   }
 }

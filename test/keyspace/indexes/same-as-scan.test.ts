@@ -8,14 +8,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
-import { slotOfKey } from '../../../src/keyspace/indexes/coverage.ts';
-import {
-  type Buckets,
-  type IdentifiedIndex,
-  type LocalSearch,
-  NOT_ASKED,
-} from '../../../src/keyspace/indexes/local-search.ts';
+import type { IdentifiedIndex, LocalSearch } from '../../../src/keyspace/indexes/local-search.ts';
 import { DEFAULT_PLAN_LIMITS } from '../../../src/keyspace/indexes/entries/plan-streams.ts';
+import { type Buckets, NOT_ASKED, slotOfKey } from '../../../src/keyspace/rows/buckets.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import type { Document } from '../../../src/search/document.ts';
 import { Prng } from '../../sim/prng.ts';

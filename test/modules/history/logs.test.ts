@@ -15,10 +15,10 @@ import {
   stepsOver,
 } from '../../../src/modules/history/metric-log.ts';
 import { Sampler } from '../../../src/modules/history/sampler.ts';
-import { allCommands } from '../../../src/server/all-commands.ts';
 import { must } from '../../../src/util/assert.ts';
 import { CommandRunner } from '../../support/command-runner.ts';
 import { MemoryDisk } from '../../support/memory-disk.ts';
+import { commandsOfNode } from '../../support/node-commands.ts';
 
 const { timers } = createNodeEnv({ log: silentLog });
 const ALL = { sinceMs: 0, untilMs: Infinity, kinds: [], count: Infinity };
@@ -133,7 +133,7 @@ test('a point is the peak of its step, and a step without samples is a gap', () 
 
 test('a sample covers its own interval, without monitors and blocked time, also after CONFIG RESETSTAT', (t) => {
   const { server } = new CommandRunner();
-  server.setCommands(allCommands(server));
+  server.setCommands(commandsOfNode(server));
   let nowUs = 0;
   t.mock.method(server.env.clock, 'monotonicUs', () => nowUs);
   const sampler = new Sampler(server);

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inOneGo, type Sliced } from '../../../src/commands/sliced.ts';
-import { slotOfKey } from '../../../src/keyspace/indexes/coverage.ts';
-import { NOT_ASKED, type StatisticsRequest } from '../../../src/keyspace/indexes/local-search.ts';
+import type { StatisticsRequest } from '../../../src/keyspace/indexes/local-search.ts';
 import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import type { TableAnswer, TableRequest } from '../../../src/keyspace/indexes/table.ts';
+import { NOT_ASKED, slotOfKey } from '../../../src/keyspace/rows/buckets.ts';
 import { decodeAnswer, encodeAnswer } from '../../../src/run/cluster/search/search-codec.ts';
 import { listLocally } from '../../../src/run/search/local-lists.ts';
 import type { QuerySource, Replicas } from '../../../src/run/search/query-run.ts';
@@ -96,7 +96,7 @@ class Cluster {
       bucketOfSlot: (slot) => slot % BUCKETS,
       bucketOf: (key) => slotOfKey(key) % BUCKETS,
       list: (request, statistics) =>
-        fromEach(({ keyspace }, locked) => listLocally(keyspace, QUERY, { request, statistics, locked })),
+        fromEach(({ indexes }, locked) => listLocally(indexes, QUERY, { request, statistics, locked })),
       tables: (request, some) => fromEach((node, locked) => this.table(node, locked, request, some)),
     };
     const view = this.truth.keyspace.newView();

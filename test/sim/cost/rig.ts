@@ -1,6 +1,7 @@
 /** Simulated nodes on which costs are counted. Only the network between them takes time, so time counts round trips. */
 
 import { type Connection, sleep } from '../../../src/env/env.ts';
+import { searchModule } from '../../../src/modules/indexes/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { encodeCommand, type Word } from '../../support/raw-client.ts';
 import { type BulkForm, decodeReply, Incomplete, RespError, type RespValue } from '../../support/resp-decoder.ts';
@@ -40,7 +41,7 @@ export class Rig {
     for (const from of machines) {
       from.disk.faults.slowness = 0;
       // Other simulations want an index to write a segment after every few changes.
-      const { upkeep } = must(from.node, 'it serves').server.keyspace.indexes;
+      const { upkeep } = must(from.node?.modules.partsOf(searchModule), 'it serves').searches.indexes;
       upkeep.limits = { ...upkeep.limits, tailChanges: 1_000 };
       for (const to of machines) network.lag(from.name, to.name, ROUND_TRIP_MS * 500);
     }

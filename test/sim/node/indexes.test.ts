@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { overTicks } from '../../../src/commands/sliced.ts';
+import { searchModule } from '../../../src/modules/indexes/module.ts';
 import { compileSearch } from '../../../src/search/compile.ts';
 import { NO_STATISTICS } from '../../../src/search/search.ts';
 import { must } from '../../../src/util/assert.ts';
@@ -54,7 +55,7 @@ async function open(seed: number, later = 0): Promise<Stage> {
 /** Waits for the node's backfill, and then compares its entries with its own rows. Returns its number of documents. */
 async function assertIndexed(stage: Stage, machine: Machine): Promise<number> {
   const { keyspace, env } = must(machine.node, 'it serves').server;
-  const { indexes } = keyspace;
+  const { indexes } = must(machine.node?.modules.partsOf(searchModule), 'it serves').searches;
   const isBuilt = (): boolean => indexes.stored.some((index) => index.isComplete && index.pending.size === 0);
   await stage.until(isBuilt, 'the index is built', 50);
   const index = must(indexes.stored[0], 'an index');

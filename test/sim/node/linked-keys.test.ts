@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { Head } from '../../../src/keyspace/rows/head.ts';
 import { LOCK_BYTES, writeLock } from '../../../src/keyspace/state/row-lock.ts';
+import { linksModule } from '../../../src/link/module.ts';
 import { bytesOf } from '../../../src/util/bytes.ts';
 import { firstKeys } from '../../../src/keyspace/rows/first-keys.ts';
 import { unsentKey } from '../../../src/keyspace/linked/link-index.ts';
@@ -40,7 +41,7 @@ function pretendLink(stage: Stage, garbageFloorMs = 0): void {
 
 /** Carries the unsent parts of a key to the peer, through any node. */
 async function send(stage: Stage, index: number, key: string, peer: TestCentre): Promise<void> {
-  const rows = nodeOf(stage, index).server.linkedRows;
+  const rows = must(nodeOf(stage, index).modules.partsOf(linksModule), 'it has links').rows;
   for (let part; (part = await stage.loop.settle(rows.read(rowOf(key), PEER))) !== 'clean';) {
     const { payload, receipt } = must(part, 'a part');
     assert.ok('conflicts' in (await peer.rows.merge(rowOf(key), payload, { from: 1, agreed: 0 })));
@@ -50,7 +51,11 @@ async function send(stage: Stage, index: number, key: string, peer: TestCentre):
 
 async function receive(stage: Stage, index: number, key: string, peer: TestCentre): Promise<void> {
   const { payload, receipt } = (await peer.rows.read(rowOf(key), 1)) as Part;
-  const merged = nodeOf(stage, index).server.linkedRows.merge(rowOf(key), payload, { from: PEER, agreed: 0 });
+  const merged = must(nodeOf(stage, index).modules.partsOf(linksModule), 'it has links').rows.merge(
+    rowOf(key),
+    payload,
+    { from: PEER, agreed: 0 },
+  );
   assert.ok('conflicts' in (await stage.loop.settle(merged)));
   await peer.rows.clear(rowOf(key), 1, receipt);
 }

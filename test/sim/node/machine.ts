@@ -4,6 +4,7 @@
  */
 
 import { Config } from '../../../src/config/config.ts';
+import { searchModule } from '../../../src/modules/indexes/module.ts';
 import { NO_MACHINE } from '../../../src/run/machine.ts';
 import type { Env, Log, LogFields } from '../../../src/env/env.ts';
 import { assert, must } from '../../../src/util/assert.ts';
@@ -165,8 +166,8 @@ export class Machine {
   }
 
   /** Makes the few documents of a run go through many flushes and merges of segments. */
-  private shrinkTails({ server }: Node): void {
-    const { upkeep } = server.keyspace.indexes;
+  private shrinkTails({ modules }: Node): void {
+    const { upkeep } = must(modules.partsOf(searchModule), 'it has search').searches.indexes;
     upkeep.limits = { ...upkeep.limits, tailChanges: 6 };
     this.upkeepCounts.push(upkeep.counts);
   }

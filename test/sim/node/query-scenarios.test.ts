@@ -5,6 +5,7 @@ import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
 import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { searchModule } from '../../../src/modules/indexes/module.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
@@ -35,7 +36,7 @@ async function open(nodes: number, seed: number, later = 0): Promise<Stage> {
 
 /** Whether the node's own index has been built, so that it answers without scanning. */
 function isBuiltAt(stage: Stage, node: number): boolean {
-  const [index] = stage.machines[node]?.node?.server.keyspace.indexes.stored ?? [];
+  const [index] = stage.machines[node]?.node?.modules.partsOf(searchModule)?.searches.indexes.stored ?? [];
   return index !== undefined && index.frontier === SLOT_COUNT;
 }
 
@@ -110,7 +111,10 @@ scenario('a node that was down, and one that joins, learn of an index, while que
   }
   await stage.loop.advance(2 * READY_MS);
   for (const node of [2, 3]) {
-    assert.equal(stage.machines[node]?.node?.server.search.catalog.known?.[0]?.definition.name, 'second');
+    assert.equal(
+      stage.machines[node]?.node?.modules.partsOf(searchModule)?.searches.catalog.known?.[0]?.definition.name,
+      'second',
+    );
     await stage.until(() => isBuiltAt(stage, node), 'the index is built', 10);
     await expect(stage, node, RED.replace('idx', 'second'), '[:3 $doc:1 $doc:2 $doc:3]');
     await expect(stage, node, RED, '-idx: no such index');

@@ -11,7 +11,7 @@ import { cost, type Sliced } from '../../indexes/reading.ts';
 import { termsKind } from '../../indexes/record-header.ts';
 import type { SlotTotals } from '../../indexes/slot-totals.ts';
 import type { SnapshotSearch } from '../../indexes/snapshot-search.ts';
-import { slotOfKey } from '../../indexes/coverage.ts';
+import { slotOfKey } from '../../rows/buckets.ts';
 import { file, slotOfAddress } from '../columns.ts';
 import { difference, type Docs, DocUnion, NO_DOCS, select } from '../docs.ts';
 import { fieldOf, HIDDEN_TERM, trait } from '../fields.ts';

@@ -17,6 +17,7 @@
  * decoding throws `DamagedError`.
  */
 
+import { replyBytes } from '../../../commands/reply-size.ts';
 import { bytesOf } from '../../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../../cluster/frame.ts';
@@ -35,7 +36,6 @@ import {
   writeMarks,
 } from './forward-codec.ts';
 import type { Reply } from '../../../commands/reply.ts';
-import { replyBytes } from './reply-codec.ts';
 import { MAX_RECEIPT_REPLY_BYTES } from '../../../repl/lineage/edge.ts';
 
 /** The first byte of a forwarded transaction. */

@@ -11,6 +11,7 @@
  */
 
 import { NO_QUORUM } from '../../../commands/errors-cluster.ts';
+import { replyBytes } from '../../../commands/reply-size.ts';
 import { ErrorReply, ownBytes, type Reply } from '../../../commands/reply.ts';
 import { isStorageError } from '../../../engine/engine-error.ts';
 import { lookup } from '../../../engine/store.ts';
@@ -30,7 +31,6 @@ import type { ClientContext } from '../../client.ts';
 import { errorReplyOf } from '../../error-reply.ts';
 import { asFault } from '../../handler-faults.ts';
 import type { Server } from '../../server-state.ts';
-import { replyBytes } from '../codecs/reply-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
 import { isPlainRow, type SoleReplica } from '../sole-replica.ts';
 import { MAX_WORK_US } from './batch-plan.ts';

@@ -9,6 +9,7 @@
 import { busMethod } from '../../../cluster/bus-method.ts';
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
 import type { MemberId } from '../../../cluster/member.ts';
+import { replyBytes } from '../../../commands/reply-size.ts';
 import type { RowName } from '../../../keyspace/rows/row-name.ts';
 import { isPast, modifiedOf } from '../../../keyspace/state/given-rows.ts';
 import { isDelta } from '../../../keyspace/state/row-state.ts';
@@ -22,7 +23,6 @@ import type { ClientContext } from '../../client.ts';
 import { NO_NOTES, type Note } from '../../pubsub/notify-events.ts';
 import type { Server } from '../../server-state.ts';
 import type { RunDeps } from '../client-command.ts';
-import { replyBytes } from '../codecs/reply-codec.ts';
 import { isScript } from '../local-transaction.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
 import { isChangeEvent, publishEvents } from './batch-events.ts';

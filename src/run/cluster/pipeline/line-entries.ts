@@ -1,6 +1,5 @@
 /** Puts commands on several keys, scripts, EXEC, and PUBLISH and the like into their connection's line. */
 
-import type { Args } from '../../../commands/args.ts';
 import { NULL_ARRAY, type Reply } from '../../../commands/reply.ts';
 import { MAX_VALUE_BYTES } from '../../../repl/batch/batch-message.ts';
 import { QUORUM } from '../../../repl/coordinator/level.ts';
@@ -9,10 +8,11 @@ import type { AnyCommand, Client, QueuedCommand } from '../../client.ts';
 import { TOLD } from '../../observe/observer.ts';
 import type { PendingReply } from '../../pending-reply.ts';
 import { trait } from '../../scripts/script-traits.ts';
-import type { ClusterDeps, SeveralRowsDeps } from '../cluster-deps.ts';
+import type { SeveralRowsDeps } from '../cluster-deps.ts';
 import type { Beyond } from '../cluster-levels.ts';
 import type { ExecPart } from '../exec-plan.ts';
 import { isScript } from '../local-transaction.ts';
+import type { ClusterDeps, Arrival } from '../router.ts';
 import type { RowCommand } from '../row-handler.ts';
 import type { SeveralRows } from '../several-rows.ts';
 import { callsFunctions, mustRunHere } from '../transaction-runner.ts';
@@ -21,14 +21,6 @@ import { SeveralKeysCommand, type SeveralKeysRequest } from './several-keys-comm
 
 /** The most commands of a MULTI that joins a line. Admission control counts it as one command. */
 const MAX_QUEUED = 256;
-
-/** A client's command, with a copy of its arguments. */
-export interface Arrival {
-  readonly client: Client;
-  readonly command: AnyCommand;
-  readonly args: Args;
-  readonly startUs: number;
-}
 
 /** Whether a command with keys may join a line. Others wait until the connection's earlier commands are answered. */
 export function joinsLine(command: AnyCommand): boolean {

@@ -13,6 +13,7 @@
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../../cluster/byte-cursor.ts';
+import { replyBytes } from '../../../commands/reply-size.ts';
 import type { CommandTable } from '../../../commands/table.ts';
 import { isRowName } from '../../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../../keyspace/state/given-rows.ts';
@@ -24,7 +25,7 @@ import { copyOf, EMPTY } from '../../../util/bytes.ts';
 import type { ClientContext, DataServer } from '../../client.ts';
 import { standInFor } from '../../no-connection.ts';
 import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
-import { readReplyValue, replyBytes, writeReplyValue } from '../codecs/reply-codec.ts';
+import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
 import { readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
 import { putVersion, takeVersion } from '../../../keyspace/versions/version-codec.ts';

@@ -12,6 +12,7 @@
 
 import { sleep } from '../../../env/env.ts';
 import { DamagedError } from '../../../cluster/byte-cursor.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/rows/row-key.ts';
 import type { Coordinator } from '../../../repl/coordinator/coordinator.ts';
 import { raiseMarks } from '../../../repl/replica/flush-core.ts';
 import { markRowOf, type RowName } from '../../../keyspace/rows/row-name.ts';
@@ -35,7 +36,6 @@ import type { Server } from '../../server-state.ts';
 import { Miss } from '../../../keyspace/rows/miss.ts';
 import { View } from '../../../keyspace/rows/view.ts';
 import { must } from '../../../util/assert.ts';
-import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { overTicks } from '../../../commands/sliced.ts';
 import { ALL_SLOTS, WholeCounts } from './whole-counts.ts';
 import { WholeRows } from './whole-rows.ts';
@@ -91,7 +91,7 @@ export class ClusterKeyspace {
 
   private async reply(client: Client, command: AnyCommand, args: Args, logical: number): Promise<Reply> {
     if (command.needsUnsharedRows === true) return new ErrorReply(NO_SWAP);
-    const { keyspace, env, cluster, search } = this.server;
+    const { keyspace, env, cluster } = this.server;
     const { lists, counts: blocks, reader, replicas } = this;
     const covers = (): CoversSlot | undefined => (isOfShard(command) ? coverageOf(client, cluster) : undefined);
     const wallMs = (): number => this.server.following.expiryMs(client, command, env.clock.wallMs());
@@ -120,7 +120,8 @@ export class ClusterKeyspace {
     if (view.flushes.size === 0) return reply;
     const flushed = view.flushes.size === 1 ? database : EVERY_DATABASE;
     const outcome = await this.flush(flushed, () => flushCoverageOf(client, cluster));
-    if (outcome === OK && view.flushes.has(keyspace.physicalDatabase(INDEXED_DATABASE))) await search.dropAllShared();
+    if (outcome === OK && view.flushes.has(keyspace.physicalDatabase(INDEXED_DATABASE)))
+      await this.server.indexCatalog.dropAll();
     return outcome;
   }
 

@@ -11,7 +11,6 @@ import { readFailureText, UNLISTED } from '../../../commands/errors-cluster.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
 import { tickEnd } from '../../../env/env.ts';
-import { slotOfKey } from '../../../keyspace/indexes/coverage.ts';
 import {
   commonPrefix,
   isEmptyRange,
@@ -24,6 +23,7 @@ import {
   rangeAfter,
   sortKeys,
 } from '../../../keyspace/order/key-range.ts';
+import { slotOfKey } from '../../../keyspace/rows/buckets.ts';
 import { rowType, type RowType, shownType } from '../../../keyspace/rows/head.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import { decodeRowState } from '../../../keyspace/state/row-state.ts';

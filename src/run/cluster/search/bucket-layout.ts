@@ -12,7 +12,7 @@ import type { MemberId } from '../../../cluster/member.ts';
 import type { Replicas } from '../../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../../cluster/slot.ts';
 import type { Topology } from '../../../cluster/topology.ts';
-import { type Buckets, NOT_ASKED } from '../../../keyspace/indexes/local-search.ts';
+import { type Buckets, NOT_ASKED } from '../../../keyspace/rows/buckets.ts';
 import { type SlotRange, slotRanges } from '../../../repl/replica/slot-list.ts';
 
 /**

@@ -6,6 +6,7 @@
 import type { MemberId } from '../../../cluster/member.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
 import type { IndexFigures, StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import { INDEXED_DATABASE } from '../../../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../../../keyspace/rows/row-namer.ts';
 import { CommandError } from '../../../commands/errors.ts';
 import { centresOf, type Level, ONE, QUORUM } from '../../../repl/coordinator/level.ts';
@@ -14,7 +15,6 @@ import type { ByteText } from '../../../search/byte-text.ts';
 import type { Statistics } from '../../../search/search.ts';
 import { bytesOf } from '../../../util/bytes.ts';
 import type { Client } from '../../client.ts';
-import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import type { Inspect, QuerySource, Replicas } from '../../search/query-run.ts';
 import type { ListRequest, ReplicaList } from '../../search/replica-lists.ts';
 import { awaited } from '../../search/waiting.ts';

@@ -1,10 +1,9 @@
 /** Chooses the replicas that a query asks about each bucket, that is, each group of slots (bucket-layout.ts). */
 
 import type { MemberId } from '../../../cluster/member.ts';
-import { slotOfKey } from '../../../keyspace/indexes/coverage.ts';
+import { slotOfKey } from '../../../keyspace/rows/buckets.ts';
 import { type Tally, tallyOf } from '../../../repl/register/quorum.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
-import type { Buckets } from '../../search/replica-lists.ts';
 import type { BucketLayout, BucketRange } from './bucket-layout.ts';
 
 /**
@@ -113,4 +112,11 @@ function taggedBuckets(layout: BucketLayout, prefixes: readonly ByteText[]): num
   if (!prefixes.every((prefix) => HASH_TAG.test(prefix))) return undefined;
   const buckets = new Set(prefixes.map((prefix) => layout.ofSlot[slotOfKey(prefix)] as number));
   return [...buckets].sort((a, b) => a - b);
+}
+
+/** A bucket is a set of slots for which the same replicas are asked. */
+export interface Buckets {
+  bucketOf(key: ByteText): number;
+  /** How many replicas are asked for the bucket. */
+  replicasOf(bucket: number): number;
 }

@@ -12,9 +12,10 @@ import { CommandError } from '../../../commands/errors.ts';
 import { overTicks, type Sliced } from '../../../commands/sliced.ts';
 import { isStorageError } from '../../../engine/engine-error.ts';
 import { monotonicMs } from '../../../env/env.ts';
-import { NOT_ASKED, type StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import type { StatisticsRequest } from '../../../keyspace/indexes/local-search.ts';
+import { NOT_ASKED } from '../../../keyspace/rows/buckets.ts';
 import type { LockedRows } from '../../../keyspace/rows/locked-rows.ts';
-import { keyOfHead } from '../../../keyspace/rows/row-key.ts';
+import { keyOfHead, INDEXED_DATABASE } from '../../../keyspace/rows/row-key.ts';
 import { slotOfRow } from '../../../keyspace/rows/row-name.ts';
 import type { Replica } from '../../../repl/replica/replica.ts';
 import type { ByteText } from '../../../search/byte-text.ts';
@@ -23,13 +24,13 @@ import { SearchError } from '../../../search/search-error.ts';
 import type { Search } from '../../../search/search.ts';
 import { bytesOf, latin1 } from '../../../util/bytes.ts';
 import { asFault } from '../../handler-faults.ts';
-import { INDEXED_DATABASE } from '../../../keyspace/indexes/local-indexes.ts';
 import { listLocally } from '../../search/local-lists.ts';
-import { awaited, whenCompiled } from '../../search/waiting.ts';
+import type { Searches } from '../../search/searches.ts';
+import { awaited } from '../../search/waiting.ts';
 import type { Server } from '../../server-state.ts';
 import { layoutOf, type Selection } from './bucket-layout.ts';
 import type { Question, ReplicaAnswer, ReplicaRequest } from './search-codec.ts';
-import { compileInTime } from '../../../keyspace/indexes/query-job.ts';
+import { compileInTime, whenCompiled } from '../../../keyspace/indexes/query-job.ts';
 import type { Handler } from '../../../cluster/peers.ts';
 
 /**
@@ -49,6 +50,7 @@ function withinMessage(question: Question): Question {
 
 export interface ReplicaSearchOptions {
   readonly server: Server;
+  readonly searches: Searches;
   readonly view: Pick<ClusterView, 'topology'>;
   readonly replica: Replica;
   readonly locked: LockedRows;
@@ -73,7 +75,7 @@ export class ReplicaSearch {
     const { server } = this.options;
     const { buckets, nowMs, id, search } = request;
     const question = withinMessage(request.question);
-    const definition = server.search.catalog.definitionOf(id) ?? request.definition;
+    const definition = this.options.searches.catalog.definitionOf(id) ?? request.definition;
     const occasion = { epoch, deadlineMs: monotonicMs(server.env.clock) + timeLeftMs };
     return this.answer({ buckets, nowMs, id, definition, search, question }, occasion);
   };
@@ -117,19 +119,18 @@ export class ReplicaSearch {
       if (written !== undefined && !(yield* awaited(written))) return this.refusal();
     }
     if (view.topology !== topology || !replica.ownsAll(buckets.slots)) return this.refusal();
-    const { keyspace } = server;
+    const { indexes } = this.options.searches;
     const query: StatisticsRequest = { id, search, buckets, nowMs };
-    if (question.kind === 'figures')
-      return { kind: 'figures', figures: keyspace.indexes.figures(search.definition, buckets) };
+    if (question.kind === 'figures') return { kind: 'figures', figures: indexes.figures(search.definition, buckets) };
     if (question.kind === 'statistics') {
-      return { kind: 'statistics', statistics: yield* keyspace.indexes.statistics(query) };
+      return { kind: 'statistics', statistics: yield* indexes.statistics(query) };
     }
     const locked = this.lockedKeys(search.definition, buckets);
-    const sequence = keyspace.store.lastSequence;
+    const sequence = server.keyspace.store.lastSequence;
     const answer: ReplicaAnswer =
       question.kind === 'table'
-        ? { kind: 'table', table: yield* keyspace.indexes.table({ ...question.request, ...query, locked }) }
-        : { kind: 'list', list: yield* listLocally(keyspace, query, { ...question, locked }) };
+        ? { kind: 'table', table: yield* indexes.table({ ...question.request, ...query, locked }) }
+        : { kind: 'list', list: yield* listLocally(indexes, query, { ...question, locked }) };
     if (!replica.isDurable(sequence)) yield new Promise<void>((resolve) => replica.whenDurable(sequence, resolve));
     return answer;
   }

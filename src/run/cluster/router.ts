@@ -1,0 +1,73 @@
+/** What the dispatcher and routing need of each other. */
+
+import type { Args } from '../../commands/args.ts';
+import type { Reply, ErrorReply } from '../../commands/reply.ts';
+import type { CommandTable } from '../../commands/table.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import { hook } from '../../util/hooks.ts';
+import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';
+import type { PendingReply } from '../pending-reply.ts';
+import type { Server } from '../server-state.ts';
+
+/** What routing needs of the dispatcher. */
+export interface ClusterDeps {
+  readonly server: Server;
+  readonly table: CommandTable<ClientContext>;
+  /** Calls `run` once the client may run the command, with the command's own name. Resolves to the error if it may not. */
+  admit(client: Client, args: Args, run: (command: AnyCommand, args: Args) => Promise<Reply>): Promise<Reply>;
+  /** Resolves to the reply in `promised`, or to an error reply if `promised` rejects. */
+  orError(promised: Promise<Reply>): Promise<Reply>;
+  /** Runs a command from a MULTI queue that touches no key. */
+  runLocally(queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply>;
+}
+
+/** A client's command, with a copy of its arguments. */
+export interface Arrival {
+  readonly client: Client;
+  readonly command: AnyCommand;
+  readonly args: Args;
+  readonly startUs: number;
+}
+
+/** Lets the only replica of a key run its commands on the local store. */
+export interface SolePath {
+  /** Whether the handler may run on the local store. */
+  admits(client: Client, command: AnyCommand, args: Args): boolean;
+  /** Whether the reply and the changes of the handler that has just run in `view` are those of the usual route. */
+  mayCommit(view: View): boolean;
+  /** Records the command for the slot's promises, for the client's session token, and for WAIT. */
+  committed(client: Client, view: View, hasWritten: boolean): void;
+}
+
+export interface Router {
+  readonly sole: SolePath | undefined;
+  readonly entries: { addLocal(arrival: Arrival): PendingReply };
+  /** Whether this node is the only member, and is not about to join another cluster. */
+  readonly isAlone: boolean;
+  /** Whether the command must run through replication, rather than directly on this node's store. */
+  takes(command: AnyCommand): boolean;
+  /** Whether the command must wait until the connection's earlier commands are answered. */
+  mustWait(client: Client, command: AnyCommand, args: Args): boolean;
+  /**
+   * Runs a client's command through replication. Returns undefined if the dispatcher should run it locally instead.
+   * Requires: `takes` returns true and `mustWait` returns false for the command.
+   */
+  carryOut(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    startUs: number,
+  ): Reply | PendingReply | Promise<Reply> | undefined;
+  /**
+   * Returns an error if KV.WITH gives a command inside MULTI a level above quorum. EXEC would silently ignore that
+   * level.
+   */
+  misplacedLevel(client: Client): ErrorReply | undefined;
+  /**
+   * Returns an error text if this node is the only member and the command's consistency level asks for more replicas.
+   */
+  standaloneLevelError(client: Client, command: AnyCommand, args: Args): string | undefined;
+}
+
+/** The dispatcher runs commands on rows through it while they are shared with other nodes. */
+export const ROUTER = hook<Router>('router', 'cluster');
