@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-import { ABSENT_COMMANDS } from '../src/run/absent-commands.ts';
+import { ABSENT_COMMANDS } from '../src/dispatch/absent-commands.ts';
 import { findMissing, PAGE, pageWith } from './missing-commands.ts';
 
 test('docs/compatibility.md and the ACL know every missing command of Redis 8.8 and Valkey 9', async () => {

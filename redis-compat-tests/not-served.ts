@@ -2,7 +2,7 @@
 
 const NO_SLOT_COMMANDS = 'which node has which slot is the topology, which nodes agree on by themselves; refused';
 const NO_ROLES = 'no node leads or follows another one; refused';
-const NO_REPLICATION = 'it is for replicas, of which there are none; SYNC sends a file (test/transfer)';
+const NO_REPLICATION = 'it is for replicas, of which there are none; SYNC sends a file (test/migration)';
 const NO_MODULES = 'modules of Redis are machine code for redis-server; refused';
 
 export const NOT_SERVED: ReadonlyMap<string, string> = new Map([
@@ -20,7 +20,7 @@ export const NOT_SERVED: ReadonlyMap<string, string> = new Map([
   ['FAILOVER FORCE', NO_ROLES],
   ['FAILOVER TIMEOUT', NO_ROLES],
   ['FAILOVER TO', NO_ROLES],
-  ['MIGRATE', 'needs a second server: test/transfer moves keys between Kvorum and redis-server'],
+  ['MIGRATE', 'needs a second server: test/migration moves keys between Kvorum and redis-server'],
   ['MODULE LOAD', NO_MODULES],
   ['MODULE LOADEX', NO_MODULES],
   ['PSYNC', NO_REPLICATION],

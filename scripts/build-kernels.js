@@ -1,14 +1,14 @@
 /**
- * Assembles src/vectors/kernels.wat. The result is committed, so that `tsc` alone builds a server that runs.
+ * Assembles src/search/vectors/kernels.wat. The result is committed, so that `tsc` alone builds a server that runs.
  *
- *   node scripts/build-kernels.js           writes src/vectors/kernels-binary.ts
+ *   node scripts/build-kernels.js           writes src/search/vectors/kernels-binary.ts
  *   node scripts/build-kernels.js --print   prints it instead
  */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import compile from 'watr/compile';
 
-const folder = new URL('../src/vectors/', import.meta.url);
+const folder = new URL('../src/search/vectors/', import.meta.url);
 const binary = Buffer.from(compile(readFileSync(new URL('kernels.wat', folder), 'utf8')));
 const text = `/** Generated from kernels.wat by scripts/build-kernels.js. */
 

@@ -18,7 +18,7 @@ const bundle = join(dist, 'bundle');
 /** Beside it, so that addresses stay true: what is cut short is never taken for a bundle. */
 const outdir = join(dist, 'bundle.new');
 
-/** Files of dist/src/program. What one of them imports on demand is added. */
+/** Files of dist/src/cli. What one of them imports on demand is added. */
 const entries = new Set(['program.js']);
 
 /** In Node.js this global is a getter, which is called at every use. */
@@ -93,7 +93,7 @@ async function cacheBytecode(entry, exported) {
 await rm(outdir, { recursive: true, force: true });
 for (const entry of entries) {
   await build({
-    input: join(dist, 'src/program', entry),
+    input: join(dist, 'src/cli', entry),
     platform: 'node',
     tsconfig: false,
     plugins: [ownFiles, constantClasses, youngClosures],

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /**
- * Starts the program (program/program.ts), from a bundle of all its modules if that is current: reading each of them takes longer than
+ * Starts the program (cli/program.ts), from a bundle of all its modules if that is current: reading each of them takes longer than
  * all else that a node does until it serves.
  */
 
@@ -9,5 +9,5 @@ import { endOnUnhandledSignals } from './env/first-process.ts';
 
 endOnUnhandledSignals();
 const bundle = currentBundle();
-if (bundle === undefined) await import('./program/program.ts');
+if (bundle === undefined) await import('./cli/program.ts');
 else await import(bundle);

@@ -8,9 +8,9 @@ const SOURCE = new URL('../../src/', import.meta.url);
 
 /** The files and folders that may have a periodic timer or an endless loop of their own, each with the reason. */
 const EXCEPTIONS: Readonly<Record<string, string>> = {
-  'util/scheduler.ts': 'It is the scheduler.',
+  'background/scheduler.ts': 'It is the scheduler.',
   'engine/': 'The engine opens before the scheduler and closes after it, and its heavy work runs on threads.',
-  'program/': 'The demo and the supervisor of shards are not nodes.',
+  'cli/': 'The demo and the supervisor of shards are not nodes.',
   'tools/': 'The command-line tools are not nodes.',
 };
 

@@ -10,40 +10,53 @@ import { globMatchesText } from '../src/util/glob.ts';
 import { CommandRunner } from './support/command-runner.ts';
 import { commandsOfNode } from './support/node-commands.ts';
 
-const DOCUMENTS = ['search', 'json', 'vectors'];
-const DATA = ['repl', 'keyspace', 'engine', 'cluster', ...DOCUMENTS];
-const SERVING = ['rdb', 'run', 'commands', 'config', ...DATA];
-const FEATURE = ['modules', 'kernel', 'server', ...SERVING];
+const DATA = ['repl', 'keyspace', 'engine', 'cluster', 'schema', 'background'];
+const SERVING = ['commands', 'rdb', 'json', 'config', ...DATA];
+const CORE = ['wiring', 'kernel', 'admin', 'routing', 'dispatch', ...SERVING];
+const FEATURES = ['search', 'features', 'migration', 'links', 'console'];
 
 /** Folder → the folders under src/ that it may import from, besides itself, `util/` and `env/env.ts`. */
 const arrows: Readonly<Record<string, readonly string[]>> = {
   util: [],
-  env: [],
+  background: [],
+  env: ['background'],
   config: [],
   engine: [],
   lua: [],
   client: [],
   json: [],
-  vectors: [],
-  search: ['json', 'vectors'],
-  cluster: ['config'],
-  keyspace: ['engine', 'cluster', ...DOCUMENTS],
-  repl: ['keyspace', 'engine', 'cluster', ...DOCUMENTS],
-  rdb: ['cluster', 'json'],
-  commands: ['rdb', 'config', ...DATA],
-  run: ['rdb', 'commands', 'config', 'lua', ...DATA],
-  server: SERVING,
-  resp: ['run', 'commands'],
-  kernel: ['server', ...SERVING],
-  modules: FEATURE,
-  transfer: FEATURE,
-  link: ['transfer', ...FEATURE],
-  tools: ['client', 'transfer', 'rdb', 'config', ...DATA],
-  console: ['tools', 'env', ...FEATURE],
-  node: ['link', 'console', 'tools', 'env', 'resp', 'transfer', ...FEATURE],
-  program: ['node', 'tools', 'env', 'resp', 'transfer', ...FEATURE],
-  '': ['program', 'env'],
+  schema: ['config'],
+  cluster: ['schema', 'config'],
+  keyspace: ['engine', 'schema'],
+  repl: DATA,
+  rdb: ['json'],
+  commands: ['rdb', 'json', 'config', 'keyspace', 'engine', 'cluster', 'schema'],
+  dispatch: ['lua', ...SERVING],
+  routing: ['dispatch', ...SERVING],
+  admin: ['routing', 'dispatch', ...SERVING],
+  resp: ['dispatch', 'commands'],
+  kernel: ['admin', 'dispatch', ...SERVING],
+  wiring: CORE,
+  search: CORE,
+  features: ['search', ...CORE],
+  migration: ['features', 'search', ...CORE],
+  links: ['migration', ...CORE],
+  tools: ['client', 'migration', 'rdb', 'config', ...DATA],
+  console: ['tools', 'env', ...CORE],
+  node: ['tools', 'env', 'resp', ...FEATURES, ...CORE],
+  cli: ['node', 'tools', 'env', 'resp', 'migration', ...CORE],
+  '': ['cli', 'env'],
 };
+
+/** These files of a family of data types count as part of a lower folder, and so must obey its arrows. */
+const declarations: Readonly<Record<string, string>> = {
+  'format.ts': 'schema',
+  'directives.ts': 'config',
+  'rdb-form.ts': 'rdb',
+};
+
+/** The parts of src/search/ that know nothing of storage, replicas or replies. */
+const pureSearch = /^search\/(?:query|aggregate|vectors)\//;
 
 /** The layers of src/repl/, lowest first. A folder imports only from lower layers. */
 const replicationLayers: readonly (readonly string[])[] = [
@@ -122,7 +135,9 @@ function targetOf(file: SourceFile, target: string): string | undefined {
 }
 
 function folderOf(path: string): string {
-  return path.includes('/') ? path.slice(0, path.indexOf('/')) : '';
+  const [folder = '', below, name = ''] = path.split('/');
+  if (below === undefined) return '';
+  return folder === 'commands' ? (declarations[name] ?? folder) : folder;
 }
 
 function isWorld(path: string): boolean {
@@ -169,14 +184,41 @@ void test('imports follow the arrows between folders', () => {
       if (to === undefined) return [];
       if (to.startsWith('..')) return [`${file.path} imports ${target}, which is outside src/`];
       const toFolder = folderOf(to);
-      const isCommon = toFolder === 'util' || to === 'env/env.ts';
+      const isCommon = toFolder === 'util' || (to === 'env/env.ts' && folder !== 'util');
       const allowed = isCommon || toFolder === folder || arrows[folder]?.includes(toFolder);
       return allowed === true ? [] : [`${file.path} → ${to}`];
     });
   });
-  none(
-    problems,
-    'nothing imports upward (program → node → modules → kernel → resp, server → run → commands → repl → keyspace → engine, cluster)',
+  none(problems, 'nothing imports upward in the table of DESIGN.md');
+});
+
+function importsFrom(isChosen: (path: string) => boolean): { from: string; to: string }[] {
+  const chosen = sources.filter(({ path }) => isChosen(path));
+  assert.ok(chosen.length > 10);
+  return chosen.flatMap((file) =>
+    file.imports.flatMap(({ target }) => targetOf(file, target) ?? []).map((to) => ({ from: file.path, to })),
+  );
+}
+
+void test('the core imports no feature', () => {
+  const above = [...FEATURES, 'tools', 'node', 'cli', ''];
+  const imports = importsFrom((path) => !above.includes(folderOf(path)));
+  assert.deepEqual(
+    imports.filter(({ to }) => above.includes(folderOf(to))),
+    [],
+  );
+});
+
+void test('the meaning of a query depends on no storage, and an index on no cluster', () => {
+  const isLow = (to: string): boolean => pureSearch.test(to) || /^(?:util|json|env)\//.test(to);
+  assert.deepEqual(
+    importsFrom((path) => pureSearch.test(path)).filter(({ to }) => !isLow(to)),
+    [],
+  );
+  const isStorage = (to: string): boolean => isLow(to) || /^(?:search\/index|keyspace|engine|schema)\//.test(to);
+  assert.deepEqual(
+    importsFrom((path) => path.startsWith('search/index/')).filter(({ to }) => !isStorage(to)),
+    [],
   );
 });
 
@@ -197,13 +239,13 @@ void test('imports inside src/repl/ go down only', () => {
 });
 
 void test('one folder decides what a user may do', () => {
-  const outside = sources.filter(({ path }) => !path.startsWith('run/acl/') && path !== 'run/client.ts');
+  const outside = sources.filter(({ path }) => !path.startsWith('dispatch/acl/') && path !== 'dispatch/client.ts');
   const reading = outside.filter(({ text }) =>
     /\.permissions\b|\bpermissions\b[^=\n]*\} = |\.denial\('/.test(withoutComments(text)),
   );
   none(
     reading.map(({ path }) => path),
-    'only run/acl/ reads the permissions of a client, so that every kind of caller gets the same answer',
+    'only dispatch/acl/ reads the permissions of a client, so that every kind of caller gets the same answer',
   );
 });
 

@@ -20,10 +20,10 @@
 
 import { assert } from '../util/assert.ts';
 import { compareRanges } from '../util/bytes.ts';
-import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
+import { readU16, readU32, writeU16, writeU32 } from '../util/big-endian.ts';
 import { UNKNOWN, type BusOutcome, type Outgoing } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from './bus-method.ts';
-import { DamagedError } from './byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { PartMessage, priority, type Message, type PayloadWriter } from './frame.ts';
 
 /** A batch, or a message of answers, is closed at this size, so that other messages can be sent in between. */

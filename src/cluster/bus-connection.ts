@@ -11,7 +11,7 @@ import { activity } from '../util/activity.ts';
 import { causeOf } from './message-causes.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { BusCounters } from './bus-counters.ts';
-import { DamagedError } from './byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { encodeFrame, FrameReader, MAX_FRAME_BYTES, messageType, type FrameWriter, type Message } from './frame.ts';
 import {
   Handshake,

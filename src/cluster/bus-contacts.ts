@@ -12,7 +12,7 @@
  * a node has to meet only one member of each release.
  */
 
-import { type CapabilitySet, digestOf } from './capabilities.ts';
+import { type CapabilitySet, digestOf } from '../schema/capabilities.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** The maximum number of different sets of capabilities that are remembered. A cluster has one for each release. */

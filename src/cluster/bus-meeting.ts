@@ -28,7 +28,7 @@ import type { Outgoing, BusOutcome } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { BusConnection, type ConnectionHost } from './bus-connection.ts';
 import type { BusPeer } from './bus-peer.ts';
-import { type Feature, missingFeature } from './capabilities.ts';
+import { type Feature, missingFeature } from '../schema/capabilities.ts';
 import type { FrameWriter } from './frame.ts';
 import { refusal, type HelloPeer, type HelloSelf, type Judgement, type Refusal, type Refused } from './hello.ts';
 import type { NodeName } from './swim-message.ts';

@@ -3,7 +3,7 @@
 import { utf8, textOf } from '../util/bytes.ts';
 import { busMethod } from './bus-method.ts';
 import { method, notice, type AnyMethod } from './rpc.ts';
-import { wire } from './wire.ts';
+import { wire } from '../util/wire.ts';
 
 export const PING = method({
   name: 'PING',

@@ -46,7 +46,7 @@ import {
   smoothed,
   UNHEALTHY_MS,
 } from './bus-silence.ts';
-import type { CapabilitySet } from './capabilities.ts';
+import type { CapabilitySet } from '../schema/capabilities.ts';
 import { MESSAGE_HEADER_BYTES, messageType, priority, type FrameWriter, type Message } from './frame.ts';
 import type { PeerDelays, TimedPeer } from './peer-delays.ts';
 import { PeerTiming } from './peer-timing.ts';

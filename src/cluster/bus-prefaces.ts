@@ -1,6 +1,6 @@
 /** The notices that must reach one peer ahead of the next message, and that are not worth a frame of their own. */
 
-import type { Capability } from './capabilities.ts';
+import type { Capability } from '../schema/capabilities.ts';
 
 /** A peer that has read nothing for so long loses the older half of its notices. */
 const MAX_WAITING = 4_096;

@@ -40,7 +40,7 @@ import { BusPeer, type PeerHost } from './bus-peer.ts';
 import type { Preface } from './bus-prefaces.ts';
 import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
-import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from './capabilities.ts';
+import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from '../schema/capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
 import type { LogProgress } from './log-timing.ts';

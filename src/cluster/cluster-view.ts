@@ -3,7 +3,7 @@
  * support. repl/topology/topology-keeper.ts implements it with plain lookups that are fast enough for hot paths.
  */
 
-import type { Capability } from './capabilities.ts';
+import type { Capability } from '../schema/capabilities.ts';
 import type { MemberId } from './member.ts';
 import type { Replicas } from './replicas.ts';
 import type { NodeName } from './swim-message.ts';

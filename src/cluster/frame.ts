@@ -24,8 +24,8 @@
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../util/assert.ts';
 import { compareRanges, EMPTY, equalBytes, Viewer } from '../util/bytes.ts';
-import { readU32, readU64, writeU32, writeU64 } from './big-endian.ts';
-import { DamagedError } from './byte-cursor.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../util/big-endian.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 
 const MAGIC_0 = 0x4b;
 const MAGIC_1 = 0x76;

@@ -34,8 +34,8 @@
 
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { copyOf, EMPTY } from '../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
-import type { CapabilitySet } from './capabilities.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
+import type { CapabilitySet } from '../schema/capabilities.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** Versions that this node speaks after the handshake. */

@@ -6,7 +6,7 @@
  * ```
  *
  * At a *shard port* a node acts as one shard of a Redis Cluster: commands about a whole node cover only the slots of
- * which it is shown as master (run/cluster/layout/shard.ts). A release that omits these fields has no shard ports.
+ * which it is shown as master (dispatch/cluster/shard.ts). A release that omits these fields has no shard ports.
  */
 
 export interface MemberPorts {

@@ -17,8 +17,8 @@
 
 import { monotonicMs, type Env, type Timer } from '../env/env.ts';
 import type { Arrival, Bus } from './bus.ts';
-import { DamagedError } from './byte-cursor.ts';
-import type { DurableValues } from './durable-values.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
+import type { DurableValues } from '../schema/durable-values.ts';
 import { priority } from './frame.ts';
 import { type MemberPorts, portsOf, portWords } from './member-ports.ts';
 import { decodeSwim, encodeSwim, SWIM } from './swim-codec.ts';

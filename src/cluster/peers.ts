@@ -8,7 +8,7 @@ import { copyOf, utf8 } from '../util/bytes.ts';
 import { type Env, monotonicMs } from '../env/env.ts';
 import type { Answer, Bus, NoticeHandler, RequestHandler } from './bus.ts';
 import { METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { ByteWriter, DamagedError } from './byte-cursor.ts';
+import { ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { priority } from './frame.ts';
 import { type AnyMethod, Failed, type Method, type Notice } from './rpc.ts';

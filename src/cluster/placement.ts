@@ -24,7 +24,7 @@ import type { Machine } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import { Ring, slotsNearest } from './ring.ts';
 import { fairShares, rackName, type Shares } from './share.ts';
-import { SLOT_COUNT } from './slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 
 /** The load bound of the fill step. It is tighter than the guarantee, because later steps add load. */
 const FILL_BOUND = 1.01;

@@ -3,7 +3,7 @@
 import { textOf } from '../util/bytes.ts';
 import type { BusOutcome } from './bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { capabilitiesOf, type CapabilitySet } from './capabilities.ts';
+import { capabilitiesOf, type CapabilitySet } from '../schema/capabilities.ts';
 
 /** Releases 967697f and f7e18b6 announce nothing. Only the second knows this method, which tells them apart. */
 export const RELEASE_PROBE = busMethod.TAKES_DIRECT;

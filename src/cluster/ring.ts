@@ -11,7 +11,7 @@
 
 import { assert } from '../util/assert.ts';
 import type { Member, MemberId } from './member.ts';
-import { SLOT_COUNT } from './slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 
 /** The tokens of a member of weight 1. This is enough to spread a lost member's slots over all the others. */
 const VNODES = 128;

@@ -5,9 +5,9 @@
  */
 
 import type { Release } from '../schema/releases.ts';
-import type { Capability } from './capabilities.ts';
+import type { Capability } from '../schema/capabilities.ts';
 import type { Priority } from './frame.ts';
-import type { Codec } from './wire.ts';
+import type { Codec } from '../util/wire.ts';
 
 interface Described<Request> {
   readonly name: string;

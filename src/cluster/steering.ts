@@ -9,7 +9,7 @@
  * ```
  */
 
-import { type ByteReader, type ByteWriter, DamagedError } from './byte-cursor.ts';
+import { type ByteReader, type ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import type { Member } from './member.ts';
 
 /** The properties of a member that decide its share of the slots, and that can change while it runs. */

@@ -17,7 +17,7 @@
  */
 
 import { unreachable } from '../util/assert.ts';
-import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import { MAX_KNOWN } from './swim-config.ts';
 import type { MemberStatus, News, NodeName, SwimMessage } from './swim-message.ts';
 import { priority } from './frame.ts';

@@ -29,13 +29,13 @@
 import { crc32c } from '@node-rs/crc32';
 import { AssertionError } from '../util/assert.ts';
 import { copyOf, textOf, utf8 } from '../util/bytes.ts';
-import { readU16, readU32, writeU16, writeU32 } from './big-endian.ts';
-import { ByteReader, ByteWriter, DamagedError } from './byte-cursor.ts';
-import { type Feature, isFeature } from './capabilities.ts';
+import { readU16, readU32, writeU16, writeU32 } from '../util/big-endian.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
+import { type Feature, isFeature } from '../schema/capabilities.ts';
 import type { Member, MemberId } from './member.ts';
 import type { Replicas } from './replicas.ts';
-import type { Policy } from './policy.ts';
-import { SLOT_COUNT } from './slot.ts';
+import type { Policy } from '../schema/policy.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 import { slotsOf, type SlotStretch, stretchesOf } from './slot-stretches.ts';
 import { NOT_STEERED, readSteering, readWeight, writeSteering } from './steering.ts';
 import { checkTopology, type LostMember, MAX_MEMBERS, type SlotEntry, type Topology } from './topology.ts';

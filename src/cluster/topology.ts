@@ -16,7 +16,7 @@
  */
 
 import { assert, unreachable } from '../util/assert.ts';
-import type { Feature } from './capabilities.ts';
+import type { Feature } from '../schema/capabilities.ts';
 import { machineOf } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import {
@@ -29,9 +29,9 @@ import {
   type Replicas,
 } from './replicas.ts';
 import { planTableInSteps, type SlotTable, type Steps } from './placement.ts';
-import type { Policy } from './policy.ts';
+import type { Policy } from '../schema/policy.ts';
 import { rackName } from './share.ts';
-import { SLOT_COUNT } from './slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 import { changedStretches, type SlotEntry, slotsOf, stretchesOf, withStretches } from './slot-stretches.ts';
 import { layoutText, NOT_STEERED, positionOf, type Steering } from './steering.ts';
 

@@ -12,7 +12,7 @@ export class CommandError extends Error {
   }
 }
 
-/** Checks stored data. Unlike a failed `assert`, a failure ends only the command: see run/handler-faults.ts. */
+/** Checks stored data. Unlike a failed `assert`, a failure ends only the command: see dispatch/handler-faults.ts. */
 export function checkStored(condition: boolean, expected: string): asserts condition {
   if (!condition) throw new Error(`the stored value is inconsistent: expected ${expected}`);
 }

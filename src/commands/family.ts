@@ -1,6 +1,6 @@
 /** A family of commands with the data types that it stores, like a module of Redis. families.ts lists them. */
 
-import type { Feature } from '../cluster/capabilities.ts';
+import type { Feature } from '../schema/capabilities.ts';
 import type { CellsAhead } from '../keyspace/cells/cells-ahead.ts';
 import type { Elements } from '../keyspace/cells/elements.ts';
 import type { Features } from '../keyspace/rows/features.ts';

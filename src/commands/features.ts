@@ -1,6 +1,6 @@
 /** How a handler asks for a stored format that earlier releases cannot read (keyspace/rows/features.ts). */
 
-import type { Feature } from '../cluster/capabilities.ts';
+import type { Feature } from '../schema/capabilities.ts';
 import type { Features } from '../keyspace/rows/features.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { CommandError } from './errors.ts';

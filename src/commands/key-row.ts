@@ -7,7 +7,7 @@ import type { Args } from './args.ts';
 import type { Command, CommandDoc, Context, KeyRange } from './command.ts';
 import { CommandError, INDEX_OUT_OF_RANGE, NOT_32_BITS, NOT_AN_INTEGER } from './errors.ts';
 import { parseInt64, parseSafeInteger } from './number.ts';
-import { SLOT_COUNT } from '../cluster/slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 
 export const FIRST_KEY: KeyRange = { first: 1, last: 1, step: 1 };
 export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 };

@@ -19,7 +19,7 @@ const MAX_REPLICAS = 9;
 /** Weights are relative; this leaves room for any unit. */
 const MAX_WEIGHT = 1_000_000;
 
-/** A node is one shard of a Redis Cluster at the port of clients plus this. See run/cluster/layout/shard.ts. */
+/** A node is one shard of a Redis Cluster at the port of clients plus this. See dispatch/cluster/shard.ts. */
 export const SHARD_PORT_OFFSET = 5_000;
 
 /** The value `auto` of a shard port. */

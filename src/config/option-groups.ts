@@ -2,8 +2,8 @@
 
 import { clusterOptionNames } from './cluster-options.ts';
 import { evictionOptionNames } from './eviction-options.ts';
-import { filterOptionNames } from './filter-options.ts';
-import { seriesOptionNames } from './series-options.ts';
+import { filterOptionNames } from '../commands/sketches/directives.ts';
+import { seriesOptionNames } from '../commands/time-series/directives.ts';
 import { searchOptionNames } from './search-options.ts';
 import { serviceOptionNames } from './service-options.ts';
 import { tlsOptionNames } from './tls-options.ts';

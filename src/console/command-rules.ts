@@ -6,8 +6,8 @@
 
 import { bytesOf } from '../util/bytes.ts';
 import { FAMILIES } from '../commands/families.ts';
-import { mayRead, mayReadAll } from '../run/acl/key-access.ts';
-import type { Client } from '../run/client.ts';
+import { mayRead, mayReadAll } from '../dispatch/acl/key-access.ts';
+import type { Client } from '../dispatch/client.ts';
 import type { Value, Words } from './api.ts';
 
 const COMMANDS: ReadonlySet<string> = new Set(

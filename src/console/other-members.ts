@@ -8,8 +8,8 @@ import type { Batch, Failure, Value } from './api.ts';
 import { type ConsoleSession, type ConsoleNode, isFailure, withSession } from './console-session.ts';
 import { httpStatus, Refusal } from './refusal.ts';
 import { method } from '../cluster/rpc.ts';
-import { wire } from '../cluster/wire.ts';
-import type { Server } from '../run/server-state.ts';
+import { wire } from '../util/wire.ts';
+import type { Server } from '../dispatch/server-state.ts';
 
 interface MemberRequest {
   readonly user: string;

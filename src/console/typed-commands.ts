@@ -1,8 +1,8 @@
 /** The console's command line runs any command, except those that need a connection which outlives the request. */
 
 import type { Args } from '../commands/args.ts';
-import { innerAt } from '../run/observe/hidden-words.ts';
-import type { Server } from '../run/server-state.ts';
+import { innerAt } from '../dispatch/observe/hidden-words.ts';
+import type { Server } from '../dispatch/server-state.ts';
 
 const BLOCKS = 'may block';
 

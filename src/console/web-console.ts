@@ -3,7 +3,7 @@
 import { bytesOf, textOf } from '../util/bytes.ts';
 import { type HttpRequest, type HttpResponse, messageOf } from '../env/env.ts';
 import { NO_AUTH } from '../commands/errors.ts';
-import { passwordHash } from '../run/acl/password-hash.ts';
+import { passwordHash } from '../dispatch/acl/password-hash.ts';
 import type { Batch, Failure, Login, Status, User, Value } from './api.ts';
 import { type ConsoleSession, type ConsoleNode, withSession } from './console-session.ts';
 import { Logins } from './logins.ts';

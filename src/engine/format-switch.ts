@@ -1,6 +1,6 @@
 /**
  * Tells the engine whether it may write its formats for large stores, which earlier releases cannot read. The engine
- * only says that it wants them. Its owner decides (modules/large-store/), by adding `LARGE_STORE` to the named value
+ * only says that it wants them. Its owner decides (wiring/large-store.ts), by adding `LARGE_STORE` to the named value
  * `FEATURES_VALUE`. Readers never ask, since they understand every format.
  *
  * Invariant: the switch is on only if the manifest durably has version 3, and it is never switched off.

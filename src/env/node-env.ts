@@ -9,7 +9,7 @@ import { NodeDisk } from './disk.ts';
 import { NodeNetwork } from './network.ts';
 import { NodeThreads } from './threads.ts';
 import { TickWatch } from './tick-watch.ts';
-import { withJobs } from '../util/scheduler.ts';
+import { withJobs } from '../background/scheduler.ts';
 
 /** Node.js fires a timer with a longer delay at once. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;

@@ -1,5 +1,5 @@
 /**
- * The log of a node, from which the event log takes its lines (modules/history/). Any part records an event by giving a
+ * The log of a node, from which the event log takes its lines (features/history/). Any part records an event by giving a
  * log line the field `event`, whose value is the kind: `log.info('a member is back', { event: 'member', node })`.
  * Warnings and errors are events even without it. `loglevel` has no effect on this.
  */

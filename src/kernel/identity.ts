@@ -2,7 +2,7 @@
  * The identity of this node, stored in its data directory: the clock's ceiling, the actor of its versions, its name.
  */
 
-import type { DurableValues } from '../cluster/durable-values.ts';
+import type { DurableValues } from '../schema/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
 import { CLOCK_CEILING, Hlc } from '../keyspace/versions/hlc.ts';

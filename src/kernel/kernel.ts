@@ -11,14 +11,14 @@ import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import type { LostMembers } from '../repl/topology/lost-members.ts';
 import type { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
-import type { Dispatcher } from '../run/dispatch.ts';
-import type { Server } from '../run/server-state.ts';
+import type { Dispatcher } from '../dispatch/dispatch.ts';
+import type { Server } from '../dispatch/server-state.ts';
 import { type Hooks, hook } from '../util/hooks.ts';
 import type { EventFeed } from './event-feed.ts';
 import type { Identity } from './identity.ts';
 import type { Jobs } from '../util/jobs.ts';
-import type { Scheduler } from '../util/scheduler.ts';
-import type { SharedValues } from '../run/shared/shared-values.ts';
+import type { Scheduler } from '../background/scheduler.ts';
+import type { SharedValues } from '../dispatch/shared/shared-values.ts';
 import type { Entry } from '../repl/topology/join-message.ts';
 
 export interface Kernel {

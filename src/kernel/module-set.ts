@@ -6,14 +6,14 @@
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import type { ErrorReply } from '../commands/reply.ts';
-import type { Client, AnyCommand } from '../run/client.ts';
-import type { ModuleServices } from '../run/node-services.ts';
-import type { ModuleCommands } from '../server/all-commands.ts';
-import type { Metric } from '../server/metrics/exposition.ts';
+import type { Client, AnyCommand } from '../dispatch/client.ts';
+import type { ModuleServices } from '../dispatch/node-services.ts';
+import type { ModuleCommands } from '../admin/all-commands.ts';
+import type { Metric } from '../admin/metrics/exposition.ts';
 import { assert } from '../util/assert.ts';
 import type { Kernel } from './kernel.ts';
 import type { Module, Duties } from './module.ts';
-import { JobGroup } from '../util/scheduler.ts';
+import { JobGroup } from '../background/scheduler.ts';
 import { NO_CLUSTER } from '../commands/errors-cluster.ts';
 
 /** Needs cannot form a cycle, because a module is defined after those that it names. */

@@ -4,11 +4,11 @@ import type { AnyMethod } from '../cluster/rpc.ts';
 import type { Args } from '../commands/args.ts';
 import type { Command } from '../commands/command.ts';
 import type { ErrorReply } from '../commands/reply.ts';
-import type { Client, AnyCommand } from '../run/client.ts';
-import type { Server } from '../run/server-state.ts';
-import type { InfoFields } from '../server/info-format.ts';
-import type { Metric } from '../server/metrics/exposition.ts';
-import type { ServerCommand } from '../server/server-command.ts';
+import type { Client, AnyCommand } from '../dispatch/client.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import type { InfoFields } from '../admin/info-format.ts';
+import type { Metric } from '../admin/metrics/exposition.ts';
+import type { ServerCommand } from '../admin/server-command.ts';
 import { must } from '../util/assert.ts';
 import type { Kernel, ClusterKernel } from './kernel.ts';
 

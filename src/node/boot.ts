@@ -18,7 +18,7 @@
  * when everything is on disk and no slot is recovering.
  */
 
-import type { DurableValues } from '../cluster/durable-values.ts';
+import type { DurableValues } from '../schema/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import type { FsyncPolicy } from '../engine/store.ts';

@@ -13,11 +13,11 @@ import type { Applicant } from '../cluster/bus-meeting.ts';
 import { type Refusal, refusal } from '../cluster/hello.ts';
 import { byMachine } from '../cluster/machines.ts';
 import type { Timer } from '../env/env.ts';
-import { DEFAULT_USER } from '../run/acl/acl-users.ts';
-import type { Server } from '../run/server-state.ts';
+import { DEFAULT_USER } from '../dispatch/acl/acl-users.ts';
+import type { Server } from '../dispatch/server-state.ts';
 import { secretOf } from '../kernel/cluster-config.ts';
 import { isBusTls } from '../kernel/tls.ts';
-import type { BusExposure } from '../run/node-services.ts';
+import type { BusExposure } from '../dispatch/node-services.ts';
 
 /** How often the exposure is checked, since passwords and users change while the node runs. */
 const CHECK_MS = 1_000;

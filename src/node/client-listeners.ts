@@ -2,7 +2,7 @@
  * The listeners for clients: `port` and `tls-port` on each address of `bind`, and `unixsocket`. They are reopened when
  * CONFIG SET changes these options.
  *
- * A cluster node also listens on its shard ports (run/cluster/layout/shard.ts). If one of those is in use, the node
+ * A cluster node also listens on its shard ports (dispatch/cluster/shard.ts). If one of those is in use, the node
  * logs a warning and sends Redis Cluster clients to its ordinary ports.
  *
  * The shards of one machine share all listeners except those on their shard ports, which they cannot do without.
@@ -21,8 +21,8 @@ import { type Listener, type Log, type TlsServerIdentity, messageOf } from '../e
 import { type ShardPorts, shardPortsOf, advertisedPorts } from '../kernel/cluster-config.ts';
 import { listenOnAll } from '../kernel/binding.ts';
 import { clientTls, followCertificates } from '../kernel/tls.ts';
-import type { Client } from '../run/client.ts';
-import type { Server } from '../run/server-state.ts';
+import type { Client } from '../dispatch/client.ts';
+import type { Server } from '../dispatch/server-state.ts';
 import type { RespServer } from '../resp/server.ts';
 
 /** A snapshot of the listening options, which allows a failed change to be undone. */

@@ -2,7 +2,7 @@
 
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
 import { Bus } from '../cluster/bus.ts';
-import { OWN_DIGEST } from '../cluster/capabilities.ts';
+import { OWN_DIGEST } from '../schema/capabilities.ts';
 import { aclDefaultIn } from '../keyspace/rows/acl-default.ts';
 import { Membership } from '../cluster/membership.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
@@ -14,7 +14,7 @@ import { busTls, isBusTls, followCertificates } from '../kernel/tls.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
 import { LostMembers } from '../repl/topology/lost-members.ts';
 import { TopologyKeeper } from '../repl/topology/topology-keeper.ts';
-import { BUS_EXPOSURE } from '../run/node-services.ts';
+import { BUS_EXPOSURE } from '../dispatch/node-services.ts';
 import { must } from '../util/assert.ts';
 import type { BootMark } from './boot.ts';
 import { BusAccess } from './bus-access.ts';

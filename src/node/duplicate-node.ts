@@ -8,7 +8,7 @@
 import type { Bus } from '../cluster/bus.ts';
 import { busMethod } from '../cluster/bus-method.ts';
 import type { DuplicateNode } from '../cluster/bus-meeting.ts';
-import type { DurableValues } from '../cluster/durable-values.ts';
+import type { DurableValues } from '../schema/durable-values.ts';
 import { priority } from '../cluster/frame.ts';
 import { decodeTopology } from '../cluster/topology-codec.ts';
 import { monotonicMs, type Env } from '../env/env.ts';

@@ -13,7 +13,7 @@ import { isCopyName } from '../engine/manifest/copy.ts';
 import { UNFINISHED_COPY } from '../engine/open.ts';
 import { tableNumber } from '../engine/table/format.ts';
 import { type Disk, type Env, removeTree } from '../env/env.ts';
-import { NO_MACHINE } from '../run/machine.ts';
+import { NO_MACHINE } from '../dispatch/machine.ts';
 import { Node } from './node.ts';
 
 export interface FolderParts {

@@ -4,11 +4,11 @@ import type { ClusterView } from '../cluster/cluster-view.ts';
 import type { Engine } from '../engine/engine.ts';
 import { type SessionLimits, defaultSessionLimits } from '../resp/limits.ts';
 import { RespServer } from '../resp/server.ts';
-import type { Client } from '../run/client.ts';
-import type { Dispatcher } from '../run/dispatch.ts';
-import type { Server } from '../run/server-state.ts';
-import { admit, silence, dismiss } from '../server/client-registry.ts';
-import { emulatedError, isEmulatedFor } from '../run/emulation.ts';
+import type { Client } from '../dispatch/client.ts';
+import type { Dispatcher } from '../dispatch/dispatch.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { admit, silence, dismiss } from '../admin/client-registry.ts';
+import { emulatedError, isEmulatedFor } from '../dispatch/emulation.ts';
 
 export function newFront(
   server: Server,

@@ -3,7 +3,7 @@
 import type { MemoryPlan } from '../config/memory-budget.ts';
 import { defaultSparseLimits } from '../engine/cursor/sparse-ranges.ts';
 import type { EngineOptions } from '../engine/options.ts';
-import type { Server } from '../run/server-state.ts';
+import type { Server } from '../dispatch/server-state.ts';
 
 export function engineMemory(plan: MemoryPlan): Partial<EngineOptions> {
   return {

@@ -10,7 +10,7 @@ import { lookup } from '../engine/store.ts';
 import { isCorruption } from '../engine/engine-error.ts';
 import type { Log } from '../env/env.ts';
 import { HEALING } from '../repl/recovery/damaged-tables.ts';
-import { indexStart } from '../keyspace/indexes/index-keys.ts';
+import { indexStart } from '../search/index/index-keys.ts';
 import { RECOUNT } from '../keyspace/rows/recount.ts';
 import { localKey } from '../keyspace/rows/row-key.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';

@@ -12,8 +12,8 @@ import { deleteUndelivered, UndeliveredWrites } from '../repl/handoff/undelivere
 import { HeldRows } from '../repl/replica/held-rows.ts';
 import { ReplicaRows } from '../repl/replica/replica-rows.ts';
 import { PromiseTable } from '../repl/register/promise-table.ts';
-import type { Server } from '../run/server-state.ts';
-import { WritePace } from '../run/write-pace.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { WritePace } from '../dispatch/write-pace.ts';
 import { textOf } from '../util/bytes.ts';
 
 const ROWS_PER_TICK = 64;

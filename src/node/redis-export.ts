@@ -5,12 +5,12 @@
 
 import { dirname, join } from 'node:path';
 import { removeTree } from '../env/env.ts';
-import { WritePace } from '../run/write-pace.ts';
+import { WritePace } from '../dispatch/write-pace.ts';
 import { REDIS_VERSION } from '../config/option-table.ts';
 import { copyStore } from '../tools/copy-store.ts';
 import { noProgress } from '../tools/progress.ts';
-import { exportNode, type ExportOptions, type Exported } from '../transfer/file-export.ts';
-import { eachLocalRow, type LocalRow } from '../transfer/local-rows.ts';
+import { exportNode, type ExportOptions, type Exported } from '../migration/file-export.ts';
+import { eachLocalRow, type LocalRow } from '../migration/local-rows.ts';
 import { type FolderParts, openFolder } from './folder-node.ts';
 
 export function aboutFile(nowMs: number, version: string): ReadonlyMap<string, string> {

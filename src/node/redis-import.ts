@@ -10,22 +10,22 @@
  * passed by now. If the whole file goes into a new directory, the data of the replaying node is the result.
  */
 
-import { localSink } from '../transfer/local-sink.ts';
+import { localSink } from '../migration/local-sink.ts';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeTree } from '../env/env.ts';
 import { COMMON } from '../rdb/format.ts';
-import { WritePace } from '../run/write-pace.ts';
-import { EVERYTHING, FileImport, isWanted, type RowFilter, wantsIndexes } from '../transfer/file-import.ts';
-import { defaultsAt, type KeyDefaults } from '../transfer/key-defaults.ts';
-import { eachLocalRow, libraryCodesOf } from '../transfer/local-rows.ts';
-import { LocalStream } from '../transfer/local-stream.ts';
-import { TransferProgress } from '../transfer/progress.ts';
-import { RemoteError, type RemoteServer } from '../transfer/remote-server.ts';
-import { RowCommands } from '../transfer/row-commands.ts';
-import { rowsOf } from '../transfer/row-parts.ts';
-import type { RowCounts, RowOptions, RowSink } from '../transfer/row-sink.ts';
-import type { Source } from '../transfer/source-files.ts';
+import { WritePace } from '../dispatch/write-pace.ts';
+import { EVERYTHING, FileImport, isWanted, type RowFilter, wantsIndexes } from '../migration/file-import.ts';
+import { defaultsAt, type KeyDefaults } from '../migration/key-defaults.ts';
+import { eachLocalRow, libraryCodesOf } from '../migration/local-rows.ts';
+import { LocalStream } from '../migration/local-stream.ts';
+import { TransferProgress } from '../migration/progress.ts';
+import { RemoteError, type RemoteServer } from '../migration/remote-server.ts';
+import { RowCommands } from '../migration/row-commands.ts';
+import { rowsOf } from '../migration/row-parts.ts';
+import type { RowCounts, RowOptions, RowSink } from '../migration/row-sink.ts';
+import type { Source } from '../migration/source-files.ts';
 import { beginFolder, finishFolder, type FolderParts, openFolder, stateOfFolder } from './folder-node.ts';
 import type { Node } from './node.ts';
 

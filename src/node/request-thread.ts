@@ -3,13 +3,13 @@
 import { JSON_TASK, runJsonJob } from '../commands/json/json-job.ts';
 import type { Reply } from '../commands/reply.ts';
 import { runSketchJob, SKETCH_TASK } from '../commands/sketches/sketch-job.ts';
-import { runDocumentJob } from '../keyspace/indexes/document-job.ts';
-import { DOCUMENT_TASKS } from '../keyspace/indexes/document-tasks.ts';
+import { runDocumentJob } from '../search/index/document-job.ts';
+import { DOCUMENT_TASKS } from '../search/index/document-tasks.ts';
 import { encodeAnswer, inputsOf, type Outcome, type PackedJob } from '../keyspace/rows/offload.ts';
 import { encodeReplies } from '../resp/reply-writer.ts';
-import { CONTENT_TASKS } from '../server/search/content-tasks.ts';
+import { CONTENT_TASKS } from '../search/commands/content-tasks.ts';
 import { budget, OutOfMemory, OverBudget, work } from '../util/budget.ts';
-import { threadGauge } from './machine.ts';
+import { threadGauge } from './process-facts.ts';
 import { jsonCommands } from '../commands/json/json.ts';
 
 /** A small object, or an element of an array, in the heap. */

@@ -6,9 +6,9 @@
 import { messageOf } from '../env/env.ts';
 import { join, resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
-import { EVERYTHING } from '../transfer/file-import.ts';
-import { defaultsIn } from '../transfer/key-defaults.ts';
-import { findSource, sourcesIn } from '../transfer/source-files.ts';
+import { EVERYTHING } from '../migration/file-import.ts';
+import { defaultsIn } from '../migration/key-defaults.ts';
+import { findSource, sourcesIn } from '../migration/source-files.ts';
 import { type FolderParts, stateOfFolder } from './folder-node.ts';
 import { importIntoFolder } from './redis-import.ts';
 

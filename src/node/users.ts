@@ -1,8 +1,8 @@
-/** Loads the ACL users of `aclfile` and of `user` directives when the node starts (server/acl-file.ts). */
+/** Loads the ACL users of `aclfile` and of `user` directives when the node starts (admin/acl-file.ts). */
 
-import { type ConfiguredUsers, configuredUsers, differingUsers } from '../server/acl-file.ts';
-import { linesOf } from '../run/acl/acl-users.ts';
-import type { Server } from '../run/server-state.ts';
+import { type ConfiguredUsers, configuredUsers, differingUsers } from '../admin/acl-file.ts';
+import { linesOf } from '../dispatch/acl/acl-users.ts';
+import type { Server } from '../dispatch/server-state.ts';
 
 /**
  * Stores the configured users if none are stored yet. Otherwise the stored users apply, and differences are logged.

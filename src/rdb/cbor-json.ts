@@ -6,7 +6,7 @@
  * The text is written directly, so a document needs no tree on the heap, and 1.0 stays distinct from 1.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import { FLOAT_FORMATS, roundArrays } from '../json/float-arrays.ts';
 import { MAX_DEPTH, MAX_TEXT_BYTES, MAX_VALUES, TOO_DEEP, TOO_LONG, TOO_MANY_VALUES } from '../json/limits.ts';
 import { serializeJson } from '../json/serialize.ts';

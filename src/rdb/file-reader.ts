@@ -12,7 +12,7 @@
  * not on what the file announces.
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { equalBytes, latin1 } from '../util/bytes.ts';
 import type { FileWindow } from './file-window.ts';
 import { type Dialect, type Format, formatOf, formatOfMagic, MAGIC_BYTES, NEWEST } from './format.ts';

@@ -10,7 +10,7 @@
  * ```
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import type { Dialect } from './format.ts';
 import type { RdbReader } from './reader.ts';
 

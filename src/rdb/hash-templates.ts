@@ -10,7 +10,7 @@
  * ```
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { copyOf, latin1 } from '../util/bytes.ts';
 import { readListpack } from './listpack.ts';
 import type { RdbReader } from './reader.ts';

@@ -20,7 +20,7 @@
  * ```
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { INT64_MAX, INT64_MIN, parseInt64 } from '../util/integer-text.ts';
 
 const END = 0xff;

@@ -1,7 +1,7 @@
 /** Reads and writes the typed parts of a module's value (foreign.ts). The readers throw `DamagedError`. */
 
 import { createHash } from 'node:crypto';
-import { ByteWriter, DamagedError } from '../cluster/byte-cursor.ts';
+import { ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import { MODULE, moduleName, modulePart, moduleVersion } from './foreign.ts';
 import { RdbReader } from './reader.ts';
 import type { RdbWriter } from './writer.ts';

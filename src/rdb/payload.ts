@@ -9,7 +9,7 @@
  * written for Redis 7.0, which every server reads, unless the value needs a newer version or another one is asked for.
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { writeCrc64 } from './crc64.ts';
 import { COMMON, type Format, formatOf, REDIS_ARRAYS, REDIS_TEMPLATES } from './format.ts';
 import { skipKeyMeta } from './key-meta.ts';

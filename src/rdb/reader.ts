@@ -3,7 +3,7 @@
  * continues beyond `end` is a `CutError`: a caller with more data may set `at` back and try again.
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { decompressLzf } from './lzf.ts';
 import { INT16, INT32, INT8, LENGTH_32, LENGTH_64, LZF } from './writer.ts';
 

@@ -21,7 +21,7 @@
  * ```
  */
 
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { latin1 } from '../util/bytes.ts';
 import { modulePart } from './foreign.ts';
 import { doublePart, expectPart, integerPart, stringPart } from './module-parts.ts';

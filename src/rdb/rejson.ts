@@ -15,7 +15,7 @@
  */
 
 import { textOf } from '../util/bytes.ts';
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { MAX_DEPTH } from '../json/limits.ts';
 import { serializeJson } from '../json/serialize.ts';
 import type { Json, JsonArray, JsonObject } from '../json/value.ts';

@@ -31,8 +31,8 @@
 
 import { pushAll } from '../util/arrays.ts';
 import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../util/bytes.ts';
-import { readU64, writeU64 } from '../cluster/big-endian.ts';
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { readU64, writeU64 } from '../util/big-endian.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { clampToSafe, parseInt64 } from '../util/integer-text.ts';
 import { COMMON, type Format, REDIS_IDEMPOTENT, REDIS_NACKED } from './format.ts';
 import { readListpack, writeListpack } from './listpack.ts';

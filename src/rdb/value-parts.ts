@@ -1,7 +1,7 @@
 /** Reads a large collection of an RDB file part by part. */
 
 import { compareBytes, copyOf } from '../util/bytes.ts';
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import type { RdbRow } from './row.ts';
 import type { Dialect } from './format.ts';
 import { readZiplist } from './listpack.ts';
@@ -15,7 +15,7 @@ import {
   readVectorElement,
   readVectorHeader,
   type VectorSetHeader,
-} from './vector-set.ts';
+} from '../commands/vector-sets/rdb-form.ts';
 
 /** Encoded bytes of a part, about. */
 const PART_BYTES = 2 ** 19;

@@ -10,7 +10,7 @@ import { encodeDocument } from '../json/serialize.ts';
 import { JsonError } from '../json/value.ts';
 import type { GroupImage, StreamImage } from './stream.ts';
 import type { RdbValue } from './value.ts';
-import type { VectorSetValue } from './vector-set.ts';
+import type { VectorSetValue } from '../commands/vector-sets/rdb-form.ts';
 
 export function valueText(value: RdbValue): string {
   switch (value.kind) {

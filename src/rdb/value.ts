@@ -29,7 +29,7 @@
 import { minOf } from '../util/arrays.ts';
 import { assert } from '../util/assert.ts';
 import { latin1 } from '../util/bytes.ts';
-import { DamagedError } from '../cluster/byte-cursor.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
 import { JsonError } from '../json/value.ts';
 import { readIntset, readListpack, readZiplist, readZipmap } from './listpack.ts';
 import type { RdbReader } from './reader.ts';
@@ -39,7 +39,7 @@ import { type HashTemplates, isTemplateForm, readTemplateHash } from './hash-tem
 import { readJson, writeJson } from './rejson.ts';
 import { formatOfStream, isStreamForm, readStream, type StreamImage, writeStream } from './stream.ts';
 import type { RdbWriter } from './writer.ts';
-import { isVectorSetAt, readVectorSet, type VectorSetValue, writeVectorSet } from './vector-set.ts';
+import { isVectorSetAt, readVectorSet, type VectorSetValue, writeVectorSet } from '../commands/vector-sets/rdb-form.ts';
 
 export interface Scored {
   readonly member: Uint8Array;

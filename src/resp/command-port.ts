@@ -1,8 +1,8 @@
 /** The interfaces between the RESP server and the layer above it. */
 
 import type { Args } from '../commands/args.ts';
-import type { ClientConnection } from '../run/client-connection.ts';
-import type { AfterPending, PendingReply } from '../run/pending-reply.ts';
+import type { ClientConnection } from '../dispatch/client-connection.ts';
+import type { AfterPending, PendingReply } from '../dispatch/pending-reply.ts';
 import type { ErrorReply, Reply } from '../commands/reply.ts';
 
 /** The layer above, which knows what commands mean. Nothing here may throw, except because of a bug. */

@@ -5,7 +5,7 @@
  * Invariant: at most `MAX_PENDING_REPLIES`; then the session starts no further command.
  */
 
-import { PendingReply } from '../run/pending-reply.ts';
+import { PendingReply } from '../dispatch/pending-reply.ts';
 import { ownBytes, type Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 

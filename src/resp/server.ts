@@ -17,7 +17,7 @@ import {
 } from '../env/env.ts';
 import { Admission, NO_PEERS, type Peers } from './admission.ts';
 import { BufferPool } from './buffer-pool.ts';
-import { type ClientConnection, ClientTraffic, type PortKind } from '../run/client-connection.ts';
+import { type ClientConnection, ClientTraffic, type PortKind } from '../dispatch/client-connection.ts';
 import type { CommandPort, Release } from './command-port.ts';
 import {
   HELD_INPUT_MAX_BYTES,

@@ -2,7 +2,7 @@
 
 import type { Admission } from './admission.ts';
 import type { BufferPool } from './buffer-pool.ts';
-import type { ClientTraffic, ConnectionCounters } from '../run/client-connection.ts';
+import type { ClientTraffic, ConnectionCounters } from '../dispatch/client-connection.ts';
 import type { SessionLimits } from './limits.ts';
 
 /** What sessions share; the server's side. */

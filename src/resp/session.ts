@@ -15,14 +15,14 @@
  */
 
 import { Args } from '../commands/args.ts';
-import { AfterPending, PendingReply } from '../run/pending-reply.ts';
+import { AfterPending, PendingReply } from '../dispatch/pending-reply.ts';
 import { ErrorReply, ownBytes, PushReply, Replies, type Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import { assert } from '../util/assert.ts';
 import { activity, COMMANDS } from '../util/activity.ts';
 import type { Connection, ConnectionEvents } from '../env/env.ts';
 import type { Flow, FlowEvents } from './admission.ts';
-import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../run/client-connection.ts';
+import type { ClientConnection, ConnectionCounters, PortKind, ReplyMode } from '../dispatch/client-connection.ts';
 import type { CommandPort } from './command-port.ts';
 import { InputAges } from './input-ages.ts';
 import {

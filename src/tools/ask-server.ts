@@ -1,7 +1,7 @@
 /** A client of a running server, for tools. */
 
 import type { Network, Timers, TlsIdentity } from '../env/env.ts';
-import { RemoteServer } from '../transfer/remote-server.ts';
+import { RemoteServer } from '../migration/remote-server.ts';
 
 /** A reply of RESP2, except errors. */
 export type Answer = string | number | null | readonly Answer[];

@@ -5,7 +5,7 @@
 
 import { sleep, type Network, type Timers, type TlsIdentity } from '../env/env.ts';
 import { ServerClient } from './ask-server.ts';
-import { RemoteError } from '../transfer/remote-server.ts';
+import { RemoteError } from '../migration/remote-server.ts';
 import { copyStore, type Copied } from './copy-store.ts';
 import { fieldsIn, numberIn } from './status/node-facts.ts';
 import type { ToolParts } from './tool.ts';

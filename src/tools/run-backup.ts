@@ -3,7 +3,7 @@
 import { bytesText, utf8 } from '../util/bytes.ts';
 import { messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
-import { SLOT_COUNT } from '../cluster/slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
 import { hasClusterBackups, isBucket } from './backup/open-place.ts';
 import {

@@ -3,10 +3,10 @@
 import { isUtf8 } from 'node:buffer';
 import { changePages } from '../client/changes.ts';
 import { bytesOf } from '../client/replies.ts';
-import { SLOT_COUNT } from '../cluster/slot.ts';
+import { SLOT_COUNT } from '../schema/slot.ts';
 import { readText, replaceFile } from '../config/config-file.ts';
 import { messageOf, type Network, sleep, type Timers } from '../env/env.ts';
-import { RemoteError } from '../transfer/remote-server.ts';
+import { RemoteError } from '../migration/remote-server.ts';
 import { oneLine } from '../util/one-line.ts';
 import type { Address } from './address.ts';
 import { inTime, type Login, ServerClient } from './ask-server.ts';

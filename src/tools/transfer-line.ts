@@ -2,8 +2,8 @@
 
 import { isPort } from './address.ts';
 import { LineMistake, type LoginSources, loginOf, serverNamed, type ServerValues, wantsTls } from './command-line.ts';
-import type { RowFilter } from '../transfer/file-import.ts';
-import type { ServerAddress } from '../transfer/remote-server.ts';
+import type { RowFilter } from '../migration/file-import.ts';
+import type { ServerAddress } from '../migration/remote-server.ts';
 
 /** For a command with two servers: what differs for the source. */
 export const sourceFlags = {

@@ -3,12 +3,12 @@
  * a new command is covered without an entry here. One for which none succeeds needs an example.
  */
 
-import { slotOf } from '../../src/cluster/slot.ts';
+import { slotOf } from '../../src/schema/slot.ts';
 import { bytesOf } from '../../src/util/bytes.ts';
 import { categoriesOf } from '../../src/commands/categories.ts';
 import type { CommandFlag } from '../../src/commands/command.ts';
 import { type Argument, argumentsOf } from '../../src/commands/syntax.ts';
-import { Dispatcher } from '../../src/run/dispatch.ts';
+import { Dispatcher } from '../../src/dispatch/dispatch.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { commandsOfNode } from '../support/node-commands.ts';
 import type { RawClient } from '../support/raw-client.ts';

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { withoutSecrets } from '../../src/program/process-title.ts';
+import { withoutSecrets } from '../../src/cli/process-title.ts';
 import { machineFor } from '../shards/support.ts';
 import { freePort } from '../support/free-port.ts';
 import { shardProcesses } from '../support/machine-process.ts';

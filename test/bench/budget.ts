@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { SLOT_COUNT, slotOf } from '../../src/cluster/slot.ts';
+import { SLOT_COUNT, slotOf } from '../../src/schema/slot.ts';
 import { memoryBytes } from '../../src/config/option.ts';
 import { must } from '../../src/util/assert.ts';
 import { commandLine, refuse } from '../support/command-line.ts';

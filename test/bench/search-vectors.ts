@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-import { cosine } from '../../src/vectors/exact.ts';
+import { cosine } from '../../src/search/vectors/exact.ts';
 import { Embeddings } from '../support/embeddings.ts';
 import type { Command, SearchPeer } from './search-peer.ts';
 import { fixed } from './statistics.ts';

@@ -29,4 +29,4 @@ process.on('SIGUSR2', () => {
   sum.writes = sum.ms = 0;
 });
 
-await import('../../src/program/program.ts');
+await import('../../src/cli/program.ts');

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
+import { INTERNAL_ERROR } from '../../src/dispatch/handler-faults.ts';
 import { Prng } from '../sim/prng.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { long } from '../support/long-tests.ts';

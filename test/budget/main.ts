@@ -1,6 +1,6 @@
 /** `npm run suite -- budget`: expensive requests neither end a server with a small heap nor keep its other clients waiting. */
 
-import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
+import { INTERNAL_ERROR } from '../../src/dispatch/handler-faults.ts';
 import { PROBE_FLAGS } from '../bench/ticks-seen.ts';
 import { Prng } from '../sim/prng.ts';
 import { startNodes } from '../support/cluster-process.ts';

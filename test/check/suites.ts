@@ -174,7 +174,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   }),
   'large-values': program({
     about: 'very large values in a cluster',
-    path: 'test/run/large-values-main',
+    path: 'test/routing/large-values-main',
     lane: 'alone',
     runs: ['--nodes 3 --megabytes 40'],
   }),
@@ -273,14 +273,14 @@ export const SUITES: Readonly<Record<string, Suite>> = {
   }),
   move: program({
     about: 'an application moves from redis-server to a cluster',
-    path: 'test/transfer/move-main',
+    path: 'test/migration/move-main',
     lane: 'alone',
     runs: ['--keys 20000 --rate 500'],
     needs: ['redis-server'],
   }),
   follow: program({
     about: 'Kvorum follows redis-server under random commands and faults',
-    path: 'test/transfer/differential/main',
+    path: 'test/migration/differential/main',
     lane: 'real',
     runs: ['--seed 1 --phases 3 --commands 500'],
     needs: ['redis-server'],

@@ -5,7 +5,7 @@ import { latin1, utf8 } from '../../src/util/bytes.ts';
 import { ArrivedBatch, Batch, BATCH_BYTES, BATCH_PARTS, CALLBACK, isBatched } from '../../src/cluster/bus-batch.ts';
 import { UNKNOWN, UNSENT, type BusOutcome, type Outgoing } from '../../src/cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_BUSY, METHOD_FAILED } from '../../src/cluster/bus-method.ts';
-import { DamagedError } from '../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../src/util/byte-cursor.ts';
 import { messageType, priority, type Message, type PayloadWriter } from '../../src/cluster/frame.ts';
 import { Town } from './bus-town.ts';
 import { LIST } from '../../src/repl/replica/slot-list.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { OWN_CAPABILITIES } from '../../src/cluster/capabilities.ts';
+import { OWN_CAPABILITIES } from '../../src/schema/capabilities.ts';
 
 function designPage(name: string): string {
   return readFileSync(new URL(`../../../docs/design/${name}`, import.meta.url), 'utf8');

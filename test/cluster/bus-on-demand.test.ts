@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLIENT_LINGER_MS, LINGER_MS } from '../../src/cluster/bus-idle.ts';
-import { OWN_DIGEST } from '../../src/cluster/capabilities.ts';
+import { OWN_DIGEST } from '../../src/schema/capabilities.ts';
 import { priority } from '../../src/cluster/frame.ts';
 import { Town, type TownNode } from './bus-town.ts';
 import { SWIM } from '../../src/cluster/swim-codec.ts';

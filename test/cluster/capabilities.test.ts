@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { METHOD_BUSY, METHOD_FAILED } from '../../src/cluster/bus-method.ts';
-import { OWN_CAPABILITIES } from '../../src/cluster/capabilities.ts';
+import { OWN_CAPABILITIES } from '../../src/schema/capabilities.ts';
 import { allSupport, type ClusterView } from '../../src/cluster/cluster-view.ts';
 import { RELEASE_PROBE } from '../../src/cluster/release-probe.ts';
 import { EMPTY, utf8 } from '../../src/util/bytes.ts';

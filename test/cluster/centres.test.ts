@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { criticalCentres, lossOf, membersIn } from '../../src/cluster/centres.ts';
 import type { Member } from '../../src/cluster/member.ts';
 import { isSafeToShrink, type Replicas } from '../../src/cluster/replicas.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import { applyChanges, foundTopology, planVoters, type Topology } from '../../src/cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../src/cluster/topology-codec.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { must } from '../../src/util/assert.ts';
-import { DamagedError } from '../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../src/util/byte-cursor.ts';
 import {
   Handshake,
   helloStep,

@@ -4,7 +4,7 @@ import { copiesOf, machineOf } from '../../src/cluster/machines.ts';
 import type { Member, MemberId } from '../../src/cluster/member.ts';
 import { planTable, type SlotTable } from '../../src/cluster/placement.ts';
 import { fairShares } from '../../src/cluster/share.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import { applyChanges, foundTopology, planVoters, type Topology } from '../../src/cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../src/cluster/topology-codec.ts';
 

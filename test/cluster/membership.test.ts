@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { DurableValues } from '../../src/cluster/durable-values.ts';
+import type { DurableValues } from '../../src/schema/durable-values.ts';
 import { messageType } from '../../src/cluster/frame.ts';
 import { aboutOf, Membership } from '../../src/cluster/membership.ts';
 import type { Log } from '../../src/env/env.ts';

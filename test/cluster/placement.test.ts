@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { Member, MemberId } from '../../src/cluster/member.ts';
 import { planTable, type SlotTable } from '../../src/cluster/placement.ts';
 import { fairShares, rackName } from '../../src/cluster/share.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import { Prng } from '../sim/prng.ts';
 
 /** How many replicas are in `after` but not in `before`: what must be copied. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import keySlot from 'cluster-key-slot';
 import fc from 'fast-check';
-import { slotOf } from '../../src/cluster/slot.ts';
+import { slotOf } from '../../src/schema/slot.ts';
 
 function slotOfText(key: string): number {
   const bytes = Buffer.from(key, 'latin1');

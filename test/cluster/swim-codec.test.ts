@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DamagedError } from '../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../src/util/byte-cursor.ts';
 import { decodeSwim, encodeSwim } from '../../src/cluster/swim-codec.ts';
 import type { SwimMessage } from '../../src/cluster/swim-message.ts';
 

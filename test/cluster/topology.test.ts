@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { AssertionError, must } from '../../src/util/assert.ts';
-import { DamagedError } from '../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../src/util/byte-cursor.ts';
 import type { Member } from '../../src/cluster/member.ts';
-import { policyOf } from '../../src/cluster/policy.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import { policyOf } from '../../src/schema/policy.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import { decodeTopology, encodeTopology } from '../../src/cluster/topology-codec.ts';
 import {
   adoptTopology,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DamagedError } from '../../src/cluster/byte-cursor.ts';
-import { wire } from '../../src/cluster/wire.ts';
+import { DamagedError } from '../../src/util/byte-cursor.ts';
+import { wire } from '../../src/util/wire.ts';
 
 const format = wire.struct({ id: wire.u16, isOn: wire.flag, names: wire.list(wire.text), stamp: wire.u64 });
 const value = { id: 258, isOn: true, names: ['é'], stamp: 2 ** 40 };

@@ -7,7 +7,7 @@ import type { CommandRow } from '../../src/commands/command.ts';
 import { noEvents } from '../../src/commands/events.ts';
 import { CommandTable } from '../../src/commands/table.ts';
 import { CommandRunner } from '../support/command-runner.ts';
-import { transactionCommands } from '../../src/run/transaction.ts';
+import { transactionCommands } from '../../src/dispatch/transaction.ts';
 import { commandsOfNode } from '../support/node-commands.ts';
 
 const { server } = new CommandRunner();

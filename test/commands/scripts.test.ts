@@ -9,7 +9,7 @@ import { setCommands } from '../../src/commands/collections/set.ts';
 import { jsonCommands } from '../../src/commands/json/json.ts';
 import { geoCommands } from '../../src/commands/sorted-sets/geo.ts';
 import { sortedSetCommands } from '../../src/commands/sorted-sets/sorted-set.ts';
-import { suggestionCommands } from '../../src/commands/sorted-sets/suggestions.ts';
+import { suggestionCommands } from '../../src/search/commands/suggestions.ts';
 import { streamCommands } from '../../src/commands/streams/stream.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { loadScript, runBlock, runBlockOn } from '../support/command-script.ts';

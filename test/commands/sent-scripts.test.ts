@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Args } from '../../src/commands/args.ts';
 import { ErrorReply } from '../../src/commands/reply.ts';
-import { SentScripts } from '../../src/run/cluster/sent-scripts.ts';
+import { SentScripts } from '../../src/routing/sent-scripts.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 void test('a script is sent whole until the member has run it, and again when it lacks it', () => {

@@ -9,7 +9,7 @@ import { bytesOfText, textOfBytes } from '../../src/config/byte-text.ts';
 import { OptionError } from '../../src/config/option.ts';
 import { Config, ConfigError, ConfigSetError } from '../../src/config/config.ts';
 import { NodeDisk } from '../../src/env/disk.ts';
-import { boundClients } from '../../src/program/start-up.ts';
+import { boundClients } from '../../src/cli/start-up.ts';
 
 const disk = new NodeDisk();
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-config-'));

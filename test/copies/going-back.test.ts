@@ -10,7 +10,7 @@ import { long } from '../support/long-tests.ts';
 import { kvorum, succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
 import { startKvorum } from '../support/server-process.ts';
-import { askAll, owned } from '../transfer/replication-support.ts';
+import { askAll, owned } from '../migration/replication-support.ts';
 import { library } from './samples.ts';
 import { runAll } from './session.ts';
 

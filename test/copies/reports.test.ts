@@ -9,7 +9,7 @@ import { long } from '../support/long-tests.ts';
 import { kvorum, succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
 import { startKvorum } from '../support/server-process.ts';
-import { ask, follow, owned } from '../transfer/replication-support.ts';
+import { ask, follow, owned } from '../migration/replication-support.ts';
 import { library, SIBLINGS_POLICY } from './samples.ts';
 import { runAll } from './session.ts';
 

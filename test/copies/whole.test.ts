@@ -11,7 +11,7 @@ import { RespError } from '../support/resp-decoder.ts';
 import { succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
-import { owned } from '../transfer/replication-support.ts';
+import { owned } from '../migration/replication-support.ts';
 import { differences, type Fact, observe } from './observe.ts';
 import { everything, SCRIPT } from './samples.ts';
 import { inSession, runAll } from './session.ts';

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { decodeRowState } from '../../src/keyspace/state/row-state.ts';
 import { latin1 } from '../../src/util/bytes.ts';
-import { advance, exchange, settle, twoCentres } from '../commands/linked/centres.ts';
+import { advance, exchange, settle, twoCentres } from '../links/crdt/centres.ts';
 
 const page = readFileSync(new URL('../../../docs/data-centres.md', import.meta.url), 'utf8');
 const section = page.slice(page.indexOf('## Concurrent commands'), page.indexOf('### Discarded values'));

@@ -3,13 +3,13 @@
 import { test } from 'node:test';
 import { decodeChunk, encodeChunk } from '../../src/commands/time-series/chunk.ts';
 import { Samples } from '../../src/commands/time-series/samples.ts';
-import { bytesIn, Decoder } from '../../src/keyspace/segments/coding.ts';
-import { Cells, decodeCells, decodeNumbers, encodeNumbers, file } from '../../src/keyspace/segments/columns.ts';
-import { everyDoc } from '../../src/keyspace/segments/docs.ts';
-import { decodePartitions } from '../../src/keyspace/segments/partitions.ts';
-import { PostingReader, PostingWriter } from '../../src/keyspace/segments/postings.ts';
-import { Segment, type SegmentOwner } from '../../src/keyspace/segments/segment.ts';
-import { decodeBounds, decodeTerms, TermsWriter } from '../../src/keyspace/segments/stored-terms.ts';
+import { bytesIn, Decoder } from '../../src/search/index/segments/coding.ts';
+import { Cells, decodeCells, decodeNumbers, encodeNumbers, file } from '../../src/search/index/segments/columns.ts';
+import { everyDoc } from '../../src/search/index/segments/docs.ts';
+import { decodePartitions } from '../../src/search/index/segments/partitions.ts';
+import { PostingReader, PostingWriter } from '../../src/search/index/segments/postings.ts';
+import { Segment, type SegmentOwner } from '../../src/search/index/segments/segment.ts';
+import { decodeBounds, decodeTerms, TermsWriter } from '../../src/search/index/segments/stored-terms.ts';
 import { times } from '../bench/patterns/pattern.ts';
 import { fuzz, type Target } from './damage.ts';
 

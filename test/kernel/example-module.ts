@@ -1,12 +1,12 @@
 /** Records the highest number of clients. */
 
 import { method } from '../../src/cluster/rpc.ts';
-import { wire } from '../../src/cluster/wire.ts';
+import { wire } from '../../src/util/wire.ts';
 import { OK } from '../../src/commands/reply.ts';
 import { defineModule } from '../../src/kernel/module.ts';
-import { single } from '../../src/server/metrics/exposition.ts';
+import { single } from '../../src/admin/metrics/exposition.ts';
 import { int64Of } from '../../src/commands/number.ts';
-import { plainRow, ADMIN } from '../../src/server/server-row.ts';
+import { plainRow, ADMIN } from '../../src/admin/server-row.ts';
 
 const PEAK = method({
   name: 'PEAK',

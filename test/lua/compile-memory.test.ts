@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { tuneV8 } from '../../src/env/v8-flags.ts';
 import { Chunk } from '../../src/lua/compile.ts';
 import { createGlobals } from '../../src/lua/globals.ts';
-import { readMachine } from '../../src/node/machine.ts';
+import { readMachine } from '../../src/node/process-facts.ts';
 
 const CHUNKS = 1000;
 

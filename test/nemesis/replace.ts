@@ -11,7 +11,7 @@ import { commandLine } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
 import { eventually } from '../support/until.ts';
-import { ask } from '../transfer/replication-support.ts';
+import { ask } from '../migration/replication-support.ts';
 
 const HELP = `npm run suite -- replace [options]
   --times N        nodes replaced, one after the other (default 5)

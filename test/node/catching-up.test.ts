@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CatchingUp, type CatchingUpView } from '../../src/modules/member/catching-up.ts';
+import { CatchingUp, type CatchingUpView } from '../../src/wiring/member/catching-up.ts';
 
 /** The view of member 1. Each state is that of a further member, of which a `shard` runs on the same machine. */
 function viewOf(...states: readonly ('up' | 'connecting' | 'down' | 'shard')[]): CatchingUpView {

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { MemberListener } from '../../src/cluster/membership.ts';
 import type { MemberStatus } from '../../src/cluster/swim-message.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
-import { ClusterLog } from '../../src/modules/cluster-log/cluster-log.ts';
+import { ClusterLog } from '../../src/wiring/cluster-log/cluster-log.ts';
 import type { TopologyListener } from '../../src/repl/topology/topology-keeper.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryGovernor } from '../../src/modules/memory/memory-governor.ts';
+import { MemoryGovernor } from '../../src/wiring/memory/memory-governor.ts';
 
 /** A process with a budget of 1,000 bytes, of which the caches have 400. A collection takes 10 ms. */
 function rig(start: { live: number; garbage?: number; free?: number }) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Connection, Network, Timers } from '../../src/env/env.ts';
-import { ShardReach, type ShardReachOptions } from '../../src/modules/shard-reach/shard-reach.ts';
-import type { DurableValues } from '../../src/cluster/durable-values.ts';
+import { ShardReach, type ShardReachOptions } from '../../src/wiring/shard-reach/shard-reach.ts';
+import type { DurableValues } from '../../src/schema/durable-values.ts';
 import type { Topology } from '../../src/cluster/topology.ts';
 import { silent } from '../support/silent-log.ts';
 import { testEnv } from '../support/test-jobs.ts';

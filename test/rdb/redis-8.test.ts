@@ -6,11 +6,11 @@ import { RdbFileReader, type RdbItem } from '../../src/rdb/file-reader.ts';
 import { FileWindow } from '../../src/rdb/file-window.ts';
 import { dumpValue, isIntact, restoreValue } from '../../src/rdb/payload.ts';
 import type { RdbValue } from '../../src/rdb/value.ts';
-import { definitionWords } from '../../src/run/search/saved-index.ts';
-import { parseCreate } from '../../src/search/create-parser.ts';
-import { createCommand } from '../../src/transfer/index-words.ts';
-import { differenceOf } from '../../src/transfer/key-difference.ts';
-import type { RemoteKey } from '../../src/transfer/remote-keys.ts';
+import { definitionWords } from '../../src/search/service/saved-index.ts';
+import { parseCreate } from '../../src/search/query/create-parser.ts';
+import { createCommand } from '../../src/migration/index-words.ts';
+import { differenceOf } from '../../src/migration/key-difference.ts';
+import type { RemoteKey } from '../../src/migration/remote-keys.ts';
 import {
   BIKES,
   bytes,

@@ -12,7 +12,7 @@ import { kvorum, succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
 import { KVORUM_MAIN, type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
 import { eventually } from '../support/until.ts';
-import { ask, askAll, type At, owned } from '../transfer/replication-support.ts';
+import { ask, askAll, type At, owned } from '../migration/replication-support.ts';
 import { releasedMain } from './release.ts';
 
 const DIRECTIVE = 'acl-keyspace-commands';

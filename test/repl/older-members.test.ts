@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PassingValues } from '../../src/cluster/durable-values.ts';
+import { PassingValues } from '../../src/schema/durable-values.ts';
 import { ReturningMembers } from '../../src/repl/repair/returning-members.ts';
 import { Leaving } from '../../src/repl/topology/leaving.ts';
 import { silent } from '../support/silent-log.ts';

@@ -14,7 +14,7 @@ import {
   TICK_BUDGET_US,
   TURN_TIMEOUT_MS,
 } from '../../src/resp/admission.ts';
-import { PendingReply } from '../../src/run/pending-reply.ts';
+import { PendingReply } from '../../src/dispatch/pending-reply.ts';
 import { Prng } from '../sim/prng.ts';
 import { type FakeConnection, FakeRespServer } from '../support/fake-resp-server.ts';
 import { encodeCommand } from '../support/raw-client.ts';

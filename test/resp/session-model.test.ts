@@ -13,7 +13,7 @@ import { test } from 'node:test';
 
 import fc from 'fast-check';
 
-import { AFTER_PENDING, type AfterPending, PendingReply } from '../../src/run/pending-reply.ts';
+import { AFTER_PENDING, type AfterPending, PendingReply } from '../../src/dispatch/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
 import { deferred, type FakeConnection, FakeRespServer } from '../support/fake-resp-server.ts';
 

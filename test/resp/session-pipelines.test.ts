@@ -5,7 +5,7 @@ import { test } from 'node:test';
 
 import { OK } from '../../src/commands/reply.ts';
 import { HELD_INPUT_MAX_BYTES } from '../../src/resp/limits.ts';
-import { AFTER_PENDING, PendingReply } from '../../src/run/pending-reply.ts';
+import { AFTER_PENDING, PendingReply } from '../../src/dispatch/pending-reply.ts';
 import { Prng } from '../sim/prng.ts';
 import { FakeRespServer } from '../support/fake-resp-server.ts';
 import { encodeCommand } from '../support/raw-client.ts';

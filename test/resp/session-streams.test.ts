@@ -7,7 +7,7 @@ import type { Args } from '../../src/commands/args.ts';
 import { OK, type Reply } from '../../src/commands/reply.ts';
 import { type ByteSource, StreamedBulk } from '../../src/commands/streamed-bulk.ts';
 import { LARGE_REQUEST_BYTES, OUTPUT_STALL_SECONDS, STREAMED_PART_BYTES } from '../../src/resp/limits.ts';
-import { PendingReply } from '../../src/run/pending-reply.ts';
+import { PendingReply } from '../../src/dispatch/pending-reply.ts';
 import { deferred, FakeRespServer } from '../support/fake-resp-server.ts';
 import { encodeCommand } from '../support/raw-client.ts';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { ErrorReply, NO_REPLY, OK, PushReply, QUEUED, type Reply } from '../../src/commands/reply.ts';
-import type { ClientConnection } from '../../src/run/client-connection.ts';
-import { PendingReply } from '../../src/run/pending-reply.ts';
+import type { ClientConnection } from '../../src/dispatch/client-connection.ts';
+import { PendingReply } from '../../src/dispatch/pending-reply.ts';
 import {
   CLOSE_GRACE_SECONDS,
   HELD_INPUT_MAX_BYTES,

@@ -1,15 +1,15 @@
 /** A few documents in memory, searched by a scan. The texts here are ordinary strings. */
 
 import { parseJson } from '../../src/json/parse.ts';
-import { encodeText } from '../../src/search/byte-text.ts';
-import { compileSearch } from '../../src/search/compile.ts';
-import { parseCreate } from '../../src/search/create-parser.ts';
-import type { IndexDefinition } from '../../src/search/definition.ts';
-import { type Document, IndexingFailure } from '../../src/search/document.ts';
-import { matchDocument } from '../../src/search/match.ts';
-import { type DocumentSource, readDocument } from '../../src/search/read-document.ts';
-import { compareRanked, type Match, type SearchRequest } from '../../src/search/search.ts';
-import { StatisticsCounter } from '../../src/search/statistics.ts';
+import { encodeText } from '../../src/util/byte-text.ts';
+import { compileSearch } from '../../src/search/query/compile.ts';
+import { parseCreate } from '../../src/search/query/create-parser.ts';
+import type { IndexDefinition } from '../../src/search/query/definition.ts';
+import { type Document, IndexingFailure } from '../../src/search/query/document.ts';
+import { matchDocument } from '../../src/search/query/match.ts';
+import { type DocumentSource, readDocument } from '../../src/search/query/read-document.ts';
+import { compareRanked, type Match, type SearchRequest } from '../../src/search/query/search.ts';
+import { StatisticsCounter } from '../../src/search/query/statistics.ts';
 
 /** The fields of a hash, or JSON text. */
 export type Contents = Readonly<Record<string, string | Uint8Array>> | string;

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { alterDefinition } from '../../src/search/create-parser.ts';
-import { termsOf } from '../../src/search/document-terms.ts';
-import { IndexingFailure } from '../../src/search/document.ts';
-import { stemOf } from '../../src/search/languages.ts';
-import { readDocument } from '../../src/search/read-document.ts';
+import { alterDefinition } from '../../src/search/query/create-parser.ts';
+import { termsOf } from '../../src/search/query/document-terms.ts';
+import { IndexingFailure } from '../../src/search/query/document.ts';
+import { stemOf } from '../../src/search/query/languages.ts';
+import { readDocument } from '../../src/search/query/read-document.ts';
 import { type Contents, Corpus, define, floats, sourceOf } from './corpus.ts';
 
 test('a bad definition is refused, and an option that is not built is named', () => {

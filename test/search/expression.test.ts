@@ -6,7 +6,7 @@ import fc from 'fast-check';
 import { compileExpression } from '../../src/search/aggregate/expression.ts';
 import { FUNCTIONS } from '../../src/search/aggregate/functions.ts';
 import { numberText, type Value } from '../../src/search/aggregate/value.ts';
-import { SearchError } from '../../src/search/search-error.ts';
+import { SearchError } from '../../src/search/query/search-error.ts';
 import { fuzzOptions } from '../support/fuzz-options.ts';
 
 /** `t` is Wednesday, 31 January 2018, 16:45:44 UTC. */

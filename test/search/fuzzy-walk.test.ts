@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeText } from '../../src/search/byte-text.ts';
-import { FuzzyWalk } from '../../src/search/fuzzy-walk.ts';
-import { hasStem, stemOf } from '../../src/search/languages.ts';
-import { matchesPattern } from '../../src/search/patterns.ts';
+import { encodeText } from '../../src/util/byte-text.ts';
+import { FuzzyWalk } from '../../src/search/query/fuzzy-walk.ts';
+import { hasStem, stemOf } from '../../src/search/query/languages.ts';
+import { matchesPattern } from '../../src/search/query/patterns.ts';
 import { Prng } from '../sim/prng.ts';
 
 /** The last three are not UTF-8 on their own. */

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { Column } from '../../src/search/column.ts';
+import type { Column } from '../../src/search/query/column.ts';
 import { parseAggregation } from '../../src/search/aggregate/aggregate-parser.ts';
 import { ColumnPage } from '../../src/search/aggregate/column-page.ts';
 import { SLICE_ROWS } from '../../src/search/aggregate/limits.ts';
 import { Pipeline } from '../../src/search/aggregate/pipeline.ts';
 import type { ResultRow, Value } from '../../src/search/aggregate/value.ts';
-import { parseCreate } from '../../src/search/create-parser.ts';
-import type { Scalar } from '../../src/search/projection.ts';
+import { parseCreate } from '../../src/search/query/create-parser.ts';
+import type { Scalar } from '../../src/search/query/projection.ts';
 import { fuzzOptions } from '../support/fuzz-options.ts';
 
 const DEFINITION = parseCreate('i SCHEMA g TAG n NUMERIC'.split(' '));

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compileSearch } from '../../src/search/compile.ts';
-import { explain } from '../../src/search/explain.ts';
-import type { SearchRequest } from '../../src/search/search.ts';
+import { compileSearch } from '../../src/search/query/compile.ts';
+import { explain } from '../../src/search/query/explain.ts';
+import type { SearchRequest } from '../../src/search/query/search.ts';
 import { Corpus, floats } from './corpus.ts';
 
 const shop = new Corpus(

@@ -4,7 +4,7 @@ import { Config } from '../../src/config/config.ts';
 import { countShards } from '../../src/config/shard-options.ts';
 import { cpuLimit } from '../../src/env/cores.ts';
 import { NodeDisk } from '../../src/env/disk.ts';
-import { checkShards } from '../../src/program/shards/shard-config.ts';
+import { checkShards } from '../../src/cli/shards/shard-config.ts';
 
 const configOf = (line: string): Config => Config.load(new NodeDisk(), { args: line.split(' ') });
 

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sketches } from '../../src/commands/sketches/family.ts';
 import { payloadOf } from '../../src/rdb/payload.ts';
-import { differenceOf } from '../../src/transfer/key-difference.ts';
+import { differenceOf } from '../../src/migration/key-difference.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { numbered, REDIS_DUMPS } from './redis-dumps.ts';
 

@@ -10,7 +10,7 @@ import { scratch } from '../support/scratch.ts';
 export const PLANTS: Readonly<Record<string, Patch>> = {
   // The array and its place in the list take 96 bytes.
   leak: {
-    file: 'run/dispatch.js',
+    file: 'dispatch/dispatch.js',
     find: 'execute(client, given, follows = false) {',
     replace: 'execute(client, given, follows = false) { (globalThis.leaked ??= []).push(new Array(5).fill(0));',
   },
@@ -21,7 +21,7 @@ export const PLANTS: Readonly<Record<string, Patch>> = {
   },
   // One SET in a hundred is acknowledged, but has changed another key.
   'lost-write': {
-    file: 'run/dispatch.js',
+    file: 'dispatch/dispatch.js',
     find: 'execute(client, given, follows = false) {',
     replace: `execute(client, given, follows = false) {
       if (given.text(0) === 'SET' && Math.random() < 0.01) given = given.constructor.of('SET', 'lost', '1');`,

@@ -1,8 +1,8 @@
 /** A server without a node around it, for the harnesses of single layers. */
 
-import { Eviction } from '../../src/run/eviction/eviction.ts';
-import { BACKUP_CONTROL, EVICTION_CONTROL, INDEX_CATALOG } from '../../src/run/node-services.ts';
-import { Server } from '../../src/run/server-state.ts';
+import { Eviction } from '../../src/features/eviction/eviction.ts';
+import { BACKUP_CONTROL, EVICTION_CONTROL, INDEX_CATALOG } from '../../src/dispatch/node-services.ts';
+import { Server } from '../../src/dispatch/server-state.ts';
 
 /** It tracks the uses of keys, but evicts none, and has neither indexes nor backups. */
 export function bareServer(options: ConstructorParameters<typeof Server>[0]): Server {

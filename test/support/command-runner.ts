@@ -5,8 +5,8 @@
 
 import { Args } from '../../src/commands/args.ts';
 import { BulksReply } from '../../src/commands/collections/bulks-reply.ts';
-import { type AnyCommand, Client, type ClientContext } from '../../src/run/client.ts';
-import type { ClientConnection } from '../../src/run/client-connection.ts';
+import { type AnyCommand, Client, type ClientContext } from '../../src/dispatch/client.ts';
+import type { ClientConnection } from '../../src/dispatch/client-connection.ts';
 import { CommandError, wrongArity } from '../../src/commands/errors.ts';
 import { keyCommands } from '../../src/commands/keys/key.ts';
 import {
@@ -23,7 +23,7 @@ import {
   SetReply,
   SimpleString,
 } from '../../src/commands/reply.ts';
-import type { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/dispatch/server-state.ts';
 import { stringCommands } from '../../src/commands/strings/string.ts';
 import { CommandTable } from '../../src/commands/table.ts';
 import type { Env } from '../../src/env/env.ts';
@@ -34,7 +34,7 @@ import { Miss } from '../../src/keyspace/rows/miss.ts';
 import type { View } from '../../src/keyspace/rows/view.ts';
 import { bareServer } from './bare-server.ts';
 import { MemoryStore } from './memory-store.ts';
-import { withJobs } from '../../src/util/scheduler.ts';
+import { withJobs } from '../../src/background/scheduler.ts';
 
 /** When the runner's clock starts: 2023-11-14. */
 export const START_MS = 1_700_000_000_000;

@@ -3,17 +3,17 @@
  * that keep their rows in a map, and a bus that delays, loses and refuses what the test says.
  */
 
-import { allCommands } from '../../src/server/all-commands.ts';
+import { allCommands } from '../../src/admin/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
-import { Client } from '../../src/run/client.ts';
-import { RemoteStreams } from '../../src/run/cluster/remote-streams.ts';
-import { ClusterRunner } from '../../src/run/cluster/cluster-runner.ts';
-import { whenSettled } from '../../src/run/pending-reply.ts';
-import { Dispatcher } from '../../src/run/dispatch.ts';
-import { NO_CONNECTION } from '../../src/run/no-connection.ts';
-import { AfterPending, PendingReply } from '../../src/run/pending-reply.ts';
+import { Client } from '../../src/dispatch/client.ts';
+import { RemoteStreams } from '../../src/routing/remote-streams.ts';
+import { ClusterRunner } from '../../src/routing/cluster-runner.ts';
+import { whenSettled } from '../../src/dispatch/pending-reply.ts';
+import { Dispatcher } from '../../src/dispatch/dispatch.ts';
+import { NO_CONNECTION } from '../../src/dispatch/no-connection.ts';
+import { AfterPending, PendingReply } from '../../src/dispatch/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
-import type { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/dispatch/server-state.ts';
 import { busMethod } from '../../src/cluster/bus-method.ts';
 import type { Asker, Ended } from '../../src/cluster/bus-batch.ts';
 import type { BusOutcome, Outgoing } from '../../src/cluster/bus-core.ts';
@@ -21,8 +21,8 @@ import { MAX_FRAME_BYTES, messageType, type Message } from '../../src/cluster/fr
 import type { ClusterView } from '../../src/cluster/cluster-view.ts';
 import type { MemberId } from '../../src/cluster/member.ts';
 import type { Replicas } from '../../src/cluster/replicas.ts';
-import type { Policy } from '../../src/cluster/policy.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import type { Policy } from '../../src/schema/policy.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import type { SlotEntry, Topology } from '../../src/cluster/topology.ts';
 import type { Env } from '../../src/env/env.ts';
 import { Acceptor } from '../../src/repl/register/acceptor.ts';
@@ -60,12 +60,12 @@ import { MemoryStore } from './memory-store.ts';
 import type { RequestHandler } from '../../src/cluster/bus.ts';
 import { Peers } from '../../src/cluster/peers.ts';
 import { type FeatureAgreement, FEATURE_AGREEMENT } from '../../src/keyspace/rows/features.ts';
-import { CLUSTER_PEERS } from '../../src/run/node-services.ts';
-import { SCRIPT_FETCH } from '../../src/run/scripts/script-exchange.ts';
+import { CLUSTER_PEERS } from '../../src/dispatch/node-services.ts';
+import { SCRIPT_FETCH } from '../../src/dispatch/scripts/script-exchange.ts';
 import { Hooks } from '../../src/util/hooks.ts';
-import { withJobs } from '../../src/util/scheduler.ts';
-import { ClusterRegisters, REREAD } from '../../src/modules/shared-values/cluster-registers.ts';
-import { SHARED_REGISTERS } from '../../src/run/shared/shared-store.ts';
+import { withJobs } from '../../src/background/scheduler.ts';
+import { ClusterRegisters, REREAD } from '../../src/wiring/shared-values/cluster-registers.ts';
+import { SHARED_REGISTERS } from '../../src/dispatch/shared/shared-store.ts';
 import { SteadyDelays } from './steady-delays.ts';
 
 /** One way, in ms, when nothing else is asked for. */

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import type { Args } from '../../src/commands/args.ts';
 import { ErrorReply, OK, type Reply } from '../../src/commands/reply.ts';
 import type { Connection, ConnectionEvents, Listener, Log, Network, Timer, Timers } from '../../src/env/env.ts';
-import type { ClientConnection } from '../../src/run/client-connection.ts';
+import type { ClientConnection } from '../../src/dispatch/client-connection.ts';
 import type { CommandPort, Release } from '../../src/resp/command-port.ts';
 import { defaultSessionLimits } from '../../src/resp/limits.ts';
 import { RespServer } from '../../src/resp/server.ts';

@@ -1,7 +1,7 @@
 /** Background jobs for a part that is tested without a node. */
 
 import type { Env } from '../../src/env/env.ts';
-import { type JobGroup, withJobs } from '../../src/util/scheduler.ts';
+import { type JobGroup, withJobs } from '../../src/background/scheduler.ts';
 import { silent } from './silent-log.ts';
 
 const STILL_CLOCK = { wallMs: () => 0, monotonicUs: () => 0 };

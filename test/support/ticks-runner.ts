@@ -3,12 +3,12 @@
  * turn. Replies come back as plain values (`show` of command-runner.ts).
  */
 
-import { Client } from '../../src/run/client.ts';
-import type { ClientConnection } from '../../src/run/client-connection.ts';
-import { Dispatcher } from '../../src/run/dispatch.ts';
-import { whenSettled, PendingReply } from '../../src/run/pending-reply.ts';
+import { Client } from '../../src/dispatch/client.ts';
+import type { ClientConnection } from '../../src/dispatch/client-connection.ts';
+import { Dispatcher } from '../../src/dispatch/dispatch.ts';
+import { whenSettled, PendingReply } from '../../src/dispatch/pending-reply.ts';
 import type { Reply } from '../../src/commands/reply.ts';
-import type { Server } from '../../src/run/server-state.ts';
+import type { Server } from '../../src/dispatch/server-state.ts';
 import type { Store } from '../../src/engine/store.ts';
 import type { Env } from '../../src/env/env.ts';
 import { Hlc } from '../../src/keyspace/versions/hlc.ts';
@@ -17,7 +17,7 @@ import { KeyspaceState } from '../../src/keyspace/rows/keyspace-state.ts';
 import { bareServer } from './bare-server.ts';
 import { argsOf, show, type Word } from './command-runner.ts';
 import { MemoryStore } from './memory-store.ts';
-import { withJobs } from '../../src/util/scheduler.ts';
+import { withJobs } from '../../src/background/scheduler.ts';
 import { commandsOfNode } from './node-commands.ts';
 
 export class TicksRunner<S extends Store = MemoryStore> {

@@ -3,9 +3,9 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { isWrite } from '../../src/commands/command.ts';
-import type { AnyCommand } from '../../src/run/client.ts';
-import { Dispatcher } from '../../src/run/dispatch.ts';
-import { INTERNAL_ERROR } from '../../src/run/handler-faults.ts';
+import type { AnyCommand } from '../../src/dispatch/client.ts';
+import { Dispatcher } from '../../src/dispatch/dispatch.ts';
+import { INTERNAL_ERROR } from '../../src/dispatch/handler-faults.ts';
 import { startNodes } from '../support/cluster-process.ts';
 import { CommandRunner } from '../support/command-runner.ts';
 import { commandsOfNode } from '../support/node-commands.ts';

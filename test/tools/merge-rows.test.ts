@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { EMPTY } from '../../src/util/bytes.ts';
-import { SLOT_COUNT } from '../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../src/schema/slot.ts';
 import { lookup } from '../../src/engine/store.ts';
 import { packCollection, PackedElements, readCollectionHead } from '../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../src/keyspace/cells/elements.ts';
@@ -28,7 +28,7 @@ import { entriesWithin, pendingEntriesIn } from '../../src/tools/backup/pending-
 import { encodeEntry, encodeJournal } from '../../src/repl/replica/journal-state.ts';
 import { RestoredRows } from '../../src/tools/backup/restored-rows.ts';
 import { RowSource } from '../../src/tools/backup/row-source.ts';
-import { ByteWriter } from '../../src/cluster/byte-cursor.ts';
+import { ByteWriter } from '../../src/util/byte-cursor.ts';
 import { CellsAhead } from '../../src/keyspace/cells/cells-ahead.ts';
 import { uploadedState } from '../../src/keyspace/state/row-upload.ts';
 import { putElement, putPart } from '../../src/repl/replica/upload-message.ts';

@@ -8,7 +8,7 @@ import { runBackup, type BackupParts } from '../../src/tools/run-backup.ts';
 import { DIRECTORY } from '../sim/engine-open.ts';
 import { Prng } from '../sim/prng.ts';
 import { fill, machine, type Machine } from './tool-fixture.ts';
-import { withJobs } from '../../src/util/scheduler.ts';
+import { withJobs } from '../../src/background/scheduler.ts';
 import { silent } from '../support/silent-log.ts';
 
 interface Ended {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Args } from '../../src/commands/args.ts';
-import { CommandLog } from '../../src/run/observe/slowlog-ring.ts';
+import { CommandLog } from '../../src/dispatch/observe/slowlog-ring.ts';
 import { findingsOf } from '../../src/tools/status/findings.ts';
 import {
   type ClusterFacts,

@@ -6,8 +6,8 @@ import { ATTRIBUTES, BRANCH, PARENT } from '../../src/commands/vector-sets/layou
 import { vectorSetCommands } from '../../src/commands/vector-sets/vector-set.ts';
 import { VectorSet } from '../../src/commands/vector-sets/vector-set-row.ts';
 import { dumpValue, payloadOf, restoreValue } from '../../src/rdb/payload.ts';
-import type { VectorSetValue } from '../../src/rdb/vector-set.ts';
-import { areSameVectorSets } from '../../src/transfer/vector-difference.ts';
+import type { VectorSetValue } from '../../src/commands/vector-sets/rdb-form.ts';
+import { areSameVectorSets } from '../../src/migration/vector-difference.ts';
 import { utf8 } from '../../src/util/bytes.ts';
 import { Prng } from '../sim/prng.ts';
 import { argsOf, CommandRunner, show } from '../support/command-runner.ts';

@@ -10,7 +10,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { CELLS_PER_SLICE } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';

@@ -1,6 +1,6 @@
 /** Makes a data type from one function that writes its RDB encoding and one that reads it. */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';

@@ -1,4 +1,4 @@
-/** What FLUSHALL and FLUSHDB know of secondary indexes: where their definitions are stored (run/search/catalog.ts). */
+/** What FLUSHALL and FLUSHDB know of secondary indexes: where their definitions are stored (search/service/catalog.ts). */
 
 import { isCorruption } from '../../engine/engine-error.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
@@ -10,7 +10,7 @@ export const CATALOG_KEY: Uint8Array = utf8('indexes');
 
 /**
  * Drops all indexes along with a flush, as Redis does. A cluster does that once the flush is complete
- * (run/cluster/scans/cluster-keyspace.ts). Throws `Miss`.
+ * (routing/scans/cluster-keyspace.ts). Throws `Miss`.
  */
 export function dropIndexes(view: View): void {
   if (view.isGiven || !view.keyspace.features.isOn('search')) return;

@@ -1,6 +1,6 @@
 /** Whole databases: DBSIZE FLUSHDB FLUSHALL SWAPDB RANDOMKEY. */
 
-import { slotOf } from '../../cluster/slot.ts';
+import { slotOf } from '../../schema/slot.ts';
 import { DATABASE_LIMIT } from '../../keyspace/rows/keyspace.ts';
 import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { boundAt, type KeyBound, type ScanOptions, scanStep } from '../../keyspace/rows/row-scan.ts';

@@ -3,7 +3,7 @@
 import { MAX_PAGE_KEYS, type OrderedQuery } from '../../keyspace/order/key-range.ts';
 import type { RowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { Pacer } from '../../util/budget.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import type { Sliced } from '../sliced.ts';

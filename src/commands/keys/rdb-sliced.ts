@@ -5,7 +5,7 @@
 
 import type { Features } from '../../keyspace/rows/features.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { type RowType, rowType } from '../../keyspace/rows/head.ts';

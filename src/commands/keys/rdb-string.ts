@@ -1,6 +1,6 @@
 /** DUMP and RESTORE (key-dump.ts) of a large string in slices. */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { PiecesAhead } from '../../keyspace/cells/pieces-ahead.ts';
 import { type StringPieces, withoutTrailingZeros } from '../../keyspace/cells/string-pieces.ts';
 import type { Row } from '../../keyspace/rows/row.ts';

@@ -10,11 +10,11 @@
  * Invariant: at most `capacity` tokens are kept; the least recently used is forgotten first.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const TOKEN_RANGE = 2 ** 38;
 

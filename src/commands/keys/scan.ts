@@ -9,7 +9,7 @@
  * tokens stand for entries of that order. If the token or the order is lost, the SCAN therefore starts over, slot by slot.
  */
 
-import { SLOT_COUNT, slotOf } from '../../cluster/slot.ts';
+import { SLOT_COUNT, slotOf } from '../../schema/slot.ts';
 import {
   databaseOfHead,
   escapedPrefix,

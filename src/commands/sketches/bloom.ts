@@ -1,6 +1,6 @@
 /** The BF.* commands. */
 
-import { MAX_CAPACITY, MAX_ERROR_RATE, MAX_EXPANSION } from '../../config/filter-options.ts';
+import { MAX_CAPACITY, MAX_ERROR_RATE, MAX_EXPANSION } from './directives.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';

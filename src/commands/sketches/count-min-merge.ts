@@ -1,6 +1,6 @@
 /** The weighted sum of count-min sketches with equal dimensions. Its cost depends only on their stored pieces. */
 
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';

@@ -8,7 +8,7 @@
  * ```
  */
 
-import { MAX_BUCKET_SIZE, MAX_EXPANSION, MAX_ITERATIONS } from '../../config/filter-options.ts';
+import { MAX_BUCKET_SIZE, MAX_EXPANSION, MAX_ITERATIONS } from './directives.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { sum } from '../../util/arrays.ts';
 import { budget } from '../../util/budget.ts';

@@ -12,7 +12,7 @@
  * ```
  */
 
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { budget } from '../../util/budget.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';

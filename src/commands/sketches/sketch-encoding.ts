@@ -1,7 +1,7 @@
 /** What the RDB encodings of all sketches share: their frame, and parts of the array as strings. */
 
-import { readU32 } from '../../cluster/big-endian.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { readU32 } from '../../util/big-endian.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { MODULE, moduleId, modulePart, moduleVersion } from '../../rdb/foreign.ts';
 import { compressLzfPart, decompressLzfInParts } from '../../rdb/lzf.ts';

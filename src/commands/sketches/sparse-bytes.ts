@@ -10,7 +10,7 @@
  * a command with many items would start over for each block. So no result counts before one of those has returned.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';

@@ -8,7 +8,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { modulePart } from '../../rdb/foreign.ts';
 import { doublePart, stringPart, unsignedPart, writeDoubleParts, writeUnsignedParts } from '../../rdb/module-parts.ts';

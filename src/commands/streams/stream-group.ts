@@ -25,7 +25,7 @@
  */
 
 import { bytesOf, compareBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { keyAfter, keyPastPrefix } from '../../keyspace/cells/elements.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';

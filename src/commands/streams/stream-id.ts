@@ -3,7 +3,7 @@
  * entry's key (u64 BE each), so byte order is id order, and numbers beyond 2^53 need no special case.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { type Bytes, compareRanges, copyInto, copyOf } from '../../util/bytes.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';

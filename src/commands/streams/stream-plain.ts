@@ -299,7 +299,7 @@ function setId(view: View, args: Args): Reply {
   }
   const stream = existingStreamAt(view, args);
   // The id of a deleted entry must not be given out again. Redis 7.0 allows that, so the command of a source is applied
-  // as it is. Only such a command has an expiry clock of 0 (run/following.ts).
+  // as it is. Only such a command has an expiry clock of 0 (dispatch/following.ts).
   if (view.expiryMs > 0 && compareBytes(id, stream.maxDeletedId) < 0) {
     throw new CommandError('ERR The ID specified in XSETID is smaller than current max_deleted_entry_id');
   }

@@ -22,7 +22,7 @@
 import { createHash } from 'node:crypto';
 
 import { compareBytes, concatBytes, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import type { MessageImage, ProducerImage } from '../../rdb/stream.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';

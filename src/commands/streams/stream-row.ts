@@ -15,7 +15,7 @@
  */
 
 import { compareBytes, copyInto, copyOf, pooledBytes } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { varintBytes, writeVarint, varintAt, varintEnd } from '../../engine/varint.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { type Elements, ELEMENT, keyAfter } from '../../keyspace/cells/elements.ts';

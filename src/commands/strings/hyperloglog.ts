@@ -136,7 +136,7 @@ function merge(view: View, args: Args): Reply {
   return OK;
 }
 
-/** The subcommand of PFDEBUG by which the server stores a count after PFCOUNT (run/count-cache.ts). */
+/** The subcommand of PFDEBUG by which the server stores a count after PFCOUNT (dispatch/count-cache.ts). */
 export const CACHE_COUNT = 'KV.CACHE';
 
 /** Stores the count of the key in word 2. Throws `Miss`, `CommandError`. */

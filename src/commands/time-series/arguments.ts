@@ -1,6 +1,6 @@
 /** Parses the arguments that the TS.* commands share. The functions throw `CommandError`. */
 
-import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
+import { type Aggregator, AGGREGATORS } from './directives.ts';
 import type { Args } from '../args.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';

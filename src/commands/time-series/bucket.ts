@@ -1,6 +1,6 @@
 /** Summarizes the samples of a time bucket, so that every aggregator can be answered. */
 
-import type { Aggregator } from '../../config/series-options.ts';
+import type { Aggregator } from './directives.ts';
 import type { Sample } from './samples.ts';
 import { elapsed, minus, modulo, type Time } from './time.ts';
 

@@ -1,6 +1,6 @@
 /** The handlers that find their series by labels. Each series is then read with an ordinary TS.GET or TS.RANGE. */
 
-import type { Aggregator } from '../../config/series-options.ts';
+import type { Aggregator } from './directives.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { groupBy } from '../../util/arrays.ts';
 import { budget, Pacer } from '../../util/budget.ts';

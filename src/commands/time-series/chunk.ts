@@ -12,8 +12,8 @@
  * multiplied by it, which makes them integers without loss.
  */
 
-import { readU16 } from '../../cluster/big-endian.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { readU16 } from '../../util/big-endian.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { budget } from '../../util/budget.ts';
 import { pooledBytes } from '../../util/bytes.ts';
 import { Gorilla, MAX_SAMPLE_BYTES } from './gorilla.ts';

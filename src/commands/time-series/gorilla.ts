@@ -10,7 +10,7 @@
  * ```
  */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { isTooLate, isWide, minus, plus, type Time } from './time.ts';
 
 const WIDTHS = [0, 5, 8, 11, 15, 32, 64] as const;

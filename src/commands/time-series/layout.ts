@@ -14,7 +14,7 @@
  * tail is appended to the open chunk, which gets its final key when it is full too.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { pooledBytes, pooledCopy } from '../../util/bytes.ts';
 import { ALL_TIME, type Sample, Samples } from './samples.ts';

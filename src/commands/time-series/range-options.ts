@@ -1,6 +1,6 @@
 /** Parses the span and the options of TS.RANGE and its variants. */
 
-import type { Aggregator } from '../../config/series-options.ts';
+import type { Aggregator } from './directives.ts';
 import type { Args } from '../args.ts';
 import {
   aggregationAt,

@@ -8,7 +8,7 @@
  * ```
  */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { modulePart } from '../../rdb/foreign.ts';
 import { exactUnsignedPart, expectPart, stringPart, unsignedPart, writeUnsignedParts } from '../../rdb/module-parts.ts';
 import type { RdbReader } from '../../rdb/reader.ts';

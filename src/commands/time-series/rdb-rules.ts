@@ -13,7 +13,7 @@
  * ```
  */
 
-import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
+import { type Aggregator, AGGREGATORS } from './directives.ts';
 import { modulePart } from '../../rdb/foreign.ts';
 import {
   doublePart,

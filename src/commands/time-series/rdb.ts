@@ -11,8 +11,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { MAX_CHUNK_BYTES, MAX_RULES, MIN_CHUNK_BYTES } from '../../config/series-options.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { MAX_CHUNK_BYTES, MAX_RULES, MIN_CHUNK_BYTES } from './directives.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
 import type { View } from '../../keyspace/rows/view.ts';

@@ -12,8 +12,8 @@
  * aggregator has the bit WIDE_START.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
-import { type Aggregator, AGGREGATORS } from '../../config/series-options.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
+import { type Aggregator, AGGREGATORS } from './directives.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { bytesOf, copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';

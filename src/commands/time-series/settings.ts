@@ -1,6 +1,6 @@
 /** Parses the options with which a series is created or altered. The functions throw `CommandError`. */
 
-import { CHUNK_SIZES, isChunkSize } from '../../config/series-options.ts';
+import { CHUNK_SIZES, isChunkSize } from './directives.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';

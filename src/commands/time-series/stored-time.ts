@@ -3,7 +3,7 @@
  * Release 53a3ffc2 would take a wide time for a negative double, so storing one needs the feature `wide-timestamps`.
  */
 
-import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { clampToSafe, narrow } from '../../util/integer-text.ts';
 import { requireFeature } from '../features.ts';

@@ -1,7 +1,7 @@
 /** The handlers that change time series. */
 
 import type { Config } from '../../config/config.ts';
-import { MAX_RULES } from '../../config/series-options.ts';
+import { MAX_RULES } from './directives.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { budget, work } from '../../util/budget.ts';
 import { EMPTY, equalBytes } from '../../util/bytes.ts';

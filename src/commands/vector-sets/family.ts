@@ -2,7 +2,7 @@
 
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { isVectorSetPayload, type VectorSetValue } from '../../rdb/vector-set.ts';
+import { isVectorSetPayload, type VectorSetValue } from './rdb-form.ts';
 import type { Family } from '../family.ts';
 import { inOneGo } from '../sliced.ts';
 import { ENTRY, NAME } from './layout.ts';

@@ -6,7 +6,7 @@
  * and mostly short, and a node gets at most two from each path.
  */
 
-import { encodeNode, type GraphElement, roomForLinks, type VectorElement } from '../../rdb/vector-set.ts';
+import { encodeNode, type GraphElement, roomForLinks, type VectorElement } from './rdb-form.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import type { Sliced } from '../sliced.ts';
 import { Clustering, type Point } from './clustering.ts';

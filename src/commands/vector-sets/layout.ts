@@ -19,10 +19,10 @@
  * Invariants: all leaves are `height` levels below the root, and between commands no partition is empty.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
-import { QUANTIZATIONS, type VectorElement, type VectorShape } from '../../rdb/vector-set.ts';
+import { QUANTIZATIONS, type VectorElement, type VectorShape } from './rdb-form.ts';
 import { concatBytes, joinBytes } from '../../util/bytes.ts';
 import { checkStored } from '../errors.ts';
 import type { Point } from './clustering.ts';

@@ -1,6 +1,6 @@
 /** Finds the elements of a vector set that are most similar to a vector, by scanning the nearest leaves. */
 
-import type { Quantized } from '../../rdb/vector-set.ts';
+import type { Quantized } from './rdb-form.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import { compareBytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import { Heap } from '../../util/heap.ts';

@@ -3,7 +3,7 @@
  * two by k-means, and an empty one is removed. The methods throw `Miss`. The caller stores the layout after a change.
  */
 
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
 import { type Bytes, copyOf } from '../../util/bytes.ts';
 import { checkStored } from '../errors.ts';

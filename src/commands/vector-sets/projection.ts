@@ -3,7 +3,7 @@
  * its source. That matrix need not be stored. A set that was restored with another one keeps it.
  */
 
-import type { VectorShape } from '../../rdb/vector-set.ts';
+import type { VectorShape } from './rdb-form.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import type { Sliced } from '../sliced.ts';
 import { numbersIn } from './space.ts';

@@ -3,7 +3,7 @@
  * which is set for a positive value. A packed vector is `f32 LE norm | f32 LE range | codes`.
  */
 
-import { codeBytes, type Quantization, type Quantized } from '../../rdb/vector-set.ts';
+import { codeBytes, type Quantization, type Quantized } from './rdb-form.ts';
 import { budget } from '../../util/budget.ts';
 
 const { fround } = Math;

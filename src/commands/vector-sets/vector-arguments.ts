@@ -1,6 +1,6 @@
 /** Parses the arguments that several commands of vector sets share. The functions throw `CommandError`. */
 
-import { MAX_DIMENSIONS } from '../../rdb/vector-set.ts';
+import { MAX_DIMENSIONS } from './rdb-form.ts';
 import type { Args } from '../args.ts';
 import { CommandError } from '../errors.ts';
 import { parseInt64 } from '../number.ts';

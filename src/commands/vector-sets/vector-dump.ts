@@ -4,12 +4,7 @@ import type { Elements } from '../../keyspace/cells/elements.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { modulePart } from '../../rdb/foreign.ts';
-import {
-  type VectorElement,
-  type VectorSetValue,
-  writeVectorElement,
-  writeVectorHeader,
-} from '../../rdb/vector-set.ts';
+import { type VectorElement, type VectorSetValue, writeVectorElement, writeVectorHeader } from './rdb-form.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import { copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
 import { readAtOnce, readSnapshot, whenLoaded } from '../collections/collection-snapshot.ts';

@@ -2,7 +2,7 @@
 
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import type { RdbReader } from '../../rdb/reader.ts';
-import { readVectorElement, readVectorHeader, type VectorElement, type VectorSetHeader } from '../../rdb/vector-set.ts';
+import { readVectorElement, readVectorHeader, type VectorElement, type VectorSetHeader } from './rdb-form.ts';
 import { budget, Pacer } from '../../util/budget.ts';
 import { EMPTY, equalBytes, latin1 } from '../../util/bytes.ts';
 import { memberKey } from '../collections/member-key.ts';

@@ -4,7 +4,7 @@ import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { VectorElement, VectorShape } from '../../rdb/vector-set.ts';
+import type { VectorElement, VectorShape } from './rdb-form.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Args } from '../args.ts';
 import { elementsAt } from '../collections/collection-row.ts';

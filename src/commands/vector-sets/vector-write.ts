@@ -3,7 +3,7 @@
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { isIntact, restoreValue } from '../../rdb/payload.ts';
-import { DEFAULT_M, MAX_M, MIN_M, type Quantization, type VectorShape } from '../../rdb/vector-set.ts';
+import { DEFAULT_M, MAX_M, MIN_M, type Quantization, type VectorShape } from './rdb-form.ts';
 import { budget, work } from '../../util/budget.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from '../collections/collection-row.ts';

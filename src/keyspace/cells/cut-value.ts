@@ -4,7 +4,7 @@
  */
 
 import { type Bytes, EMPTY } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
 import { ELEMENT } from './elements.ts';
 import { pieceKey, withoutTrailingZeros } from './string-pieces.ts';

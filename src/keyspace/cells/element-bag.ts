@@ -14,7 +14,7 @@
  */
 
 import { compareRanges, copyInto, EMPTY } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { hashKey } from '../../engine/table/bloom-filter.ts';
 import { ElementGathering } from './element-gathering.ts';
 import type { ElementSteps } from './element-steps.ts';

@@ -13,7 +13,7 @@
  */
 
 import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
+import { writeU32 } from '../../util/big-endian.ts';
 import {
   type Batch,
   type Cursor,

@@ -15,7 +15,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { type Bytes, compareRanges, copyInto, copyOf, EMPTY, pooledBytes, Viewer } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { varintBytes, writeVarint, varintAt, varintEnd } from '../../engine/varint.ts';
 import { readStamp } from '../rows/row-key.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';

@@ -1,7 +1,7 @@
 /** Copies in memory of the committed pieces of one string. piece-loader.ts makes them, and commits update them. */
 
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 
 /** The pieces [first, past), and the scan that copies them. */
 export interface LoadedRange {

@@ -7,7 +7,7 @@
  */
 
 import type { Bytes } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
+import { readU32 } from '../../util/big-endian.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Cursor, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import { ELEMENT_HEADER } from '../rows/head.ts';

@@ -8,7 +8,7 @@
  * The hash is part of the stored format and must never change: FNV-1a over the bytes, then the finalizer of MurmurHash3.
  */
 
-import type { ByteText } from '../../search/byte-text.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { copyInto, bytesOf } from '../../util/bytes.ts';
 
 /** Bytes before the member. */

@@ -15,7 +15,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { type Bytes, copyInto, EMPTY, pooledBytes, pooledCopy } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { MAX_VARINT_BYTES, VarintReader } from '../../engine/varint.ts';
 import { Miss } from '../rows/miss.ts';

@@ -5,7 +5,7 @@
  * ```
  * tag      key                        value
  * ELEMENT  as in an ordinary row      what commands see; a string or JSON document has one element, with an empty key
- * RECORD   u8 kind | key              the entries of an element (commands/linked/record.ts)
+ * RECORD   u8 kind | key              the entries of an element (links/crdt/record.ts)
  * LOG      u64 BE position            the RECORD key of a field or member, in the order of their last changes
  * ```
  *
@@ -23,7 +23,7 @@
  */
 
 import { type Bytes, copyOf, EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import { readCollectionHead } from '../cells/element-pack.ts';
 import type { CentreId } from '../rows/centre.ts';
 import { type Head, isLinkedType } from '../rows/head.ts';

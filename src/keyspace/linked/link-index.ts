@@ -12,7 +12,7 @@
  */
 
 import { type Bytes, copyInto, EMPTY, pooledBytes } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import type { Batch } from '../../engine/store.ts';
 import type { CentreId } from '../rows/centre.ts';
 import { type DeadlineIndex, type FirstDue, moveEntry } from '../rows/deadline-index.ts';

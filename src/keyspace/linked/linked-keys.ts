@@ -1,7 +1,7 @@
 /** Decides which keys are linked with other centres, from the policies that this node knows. */
 
 import { bytesOf } from '../../util/bytes.ts';
-import { isOnlyAdditive, type Policy } from '../../cluster/policy.ts';
+import { isOnlyAdditive, type Policy } from '../../schema/policy.ts';
 import type { Centre } from '../rows/centre.ts';
 import {
   type Head,

@@ -9,10 +9,10 @@
 
 import { type Bytes, compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
 import { Emitter } from '../../util/emitter.ts';
-import { readU16 } from '../../cluster/big-endian.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { readU16 } from '../../util/big-endian.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';
 import { databaseStart, slotOfHead, SYSTEM_DATABASE, escapedPrefix, hasPrefix } from '../rows/row-key.ts';
 import type { OrderHook } from '../rows/row-writer.ts';

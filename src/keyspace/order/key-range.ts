@@ -1,7 +1,7 @@
 /** Ranges of user keys, and the interface through which their keys are read in order. */
 
-import type { ByteText } from '../../search/byte-text.ts';
-import type { Sliced } from '../indexes/reading.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import type { Sliced } from '../rows/reading.ts';
 import type { RowType } from '../rows/head.ts';
 
 /** The keys from `from` up to, but not including, `to`. Without `to`, the range has no end. */

@@ -1,6 +1,6 @@
 /** Looks up the rows of entries that cannot be trusted, without reading values from blob files. */
 
-import type { Records } from '../indexes/reading.ts';
+import type { Records } from '../rows/reading.ts';
 import type { FlushMarks } from '../rows/deadline-index.ts';
 import { Head, isAbsentType, readHead } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';

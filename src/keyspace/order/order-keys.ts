@@ -11,9 +11,9 @@
  */
 
 import { type Bytes, bytesOf, concatBytes, copyInto, pooledBytes, pooledCopy } from '../../util/bytes.ts';
-import { readU16, writeU16 } from '../../cluster/big-endian.ts';
+import { readU16, writeU16 } from '../../util/big-endian.ts';
 import type { Batch } from '../../engine/store.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { databaseEnd, databaseStart, maxHeadLength, ORDER_PREFIX } from '../rows/row-key.ts';
 import type { KeyRange } from './key-range.ts';
 

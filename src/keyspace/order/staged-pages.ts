@@ -1,6 +1,6 @@
 /** Shows a transaction or script its own writes among the stored keys of a range. */
 
-import type { Sliced } from '../indexes/reading.ts';
+import type { Sliced } from '../rows/reading.ts';
 import { databaseOfHead, keyText } from '../rows/row-key.ts';
 import type { Row } from '../rows/row.ts';
 import { hasKey, isPassed, type KeyPage, type KeyPages, sortKeys } from './key-range.ts';

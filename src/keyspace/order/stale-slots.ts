@@ -1,7 +1,7 @@
 /** The slots whose rows have vanished without the row writer, by a flush or a move, so that entries may be left over. */
 
 import { EMPTY } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { Store } from '../../engine/store.ts';
 import { staleKey } from './order-keys.ts';
 

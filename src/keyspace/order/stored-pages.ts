@@ -3,12 +3,12 @@
  * its slot is stale, if some key of this node has expired and is not removed yet, or if the query needs types.
  */
 
-import { readU16 } from '../../cluster/big-endian.ts';
+import { readU16 } from '../../util/big-endian.ts';
 import type { Cursor, Store } from '../../engine/store.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { type Buckets, NOT_ASKED } from '../rows/buckets.ts';
 import { keyText } from '../rows/row-key.ts';
-import { MAX_PASSED, Reading, type Sliced } from '../indexes/reading.ts';
+import { MAX_PASSED, Reading, type Sliced } from '../rows/reading.ts';
 import { mayHaveDueRows } from '../rows/deadline-index.ts';
 import { rowType, type RowType, shownType } from '../rows/head.ts';
 import type { KeyspaceState } from '../rows/keyspace-state.ts';

@@ -5,14 +5,14 @@
  * ```
  * allkeys    the data comes from 9acbb08 or an earlier release, which had Redis's rule
  * patterns   release 53a3ffc2 has run with it, under the strict rule
- * new        the strict rule, unless the node joins a cluster that has Redis's (modules/access/)
+ * new        the strict rule, unless the node joins a cluster that has Redis's (wiring/access.ts)
  * ```
  *
  * Those releases do not write the value, so it is inferred once from what they have left behind.
  */
 
-import { capabilitiesOf } from '../../cluster/capabilities.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import { capabilitiesOf } from '../../schema/capabilities.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
 import type { Disk } from '../../env/env.ts';
 import { textOf } from '../../util/bytes.ts';

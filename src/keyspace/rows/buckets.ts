@@ -1,7 +1,7 @@
 /** The slots that a query or a range of keys asks one replica for. */
 
-import { slotOf } from '../../cluster/slot.ts';
-import type { ByteText } from '../../search/byte-text.ts';
+import { slotOf } from '../../schema/slot.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { writeLatin1 } from '../../util/bytes.ts';
 
 /** In `Buckets.ofSlot`, marks a slot that the request does not ask for. */

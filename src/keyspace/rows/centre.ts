@@ -1,7 +1,7 @@
 /**
  * What the commands of this node know about their centre: its identity, the centres that it is linked with, and the
  * floor below which the metadata of linked keys is removed. The centre keeps all of this in one system row
- * (link/centre-record.ts), and each node holds a copy, which may be a moment behind.
+ * (links/centre-record.ts), and each node holds a copy, which may be a moment behind.
  */
 
 import { Miss } from './miss.ts';

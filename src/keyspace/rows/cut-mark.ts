@@ -8,8 +8,8 @@
  * ```
  */
 
-import type { Policy } from '../../cluster/policy.ts';
-import { wire } from '../../cluster/wire.ts';
+import type { Policy } from '../../schema/policy.ts';
+import { wire } from '../../util/wire.ts';
 import { localKey } from './row-key.ts';
 
 export const CUT_MS = 100;

@@ -11,7 +11,7 @@ import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
 import type { PieceSizes } from '../cells/string-pieces.ts';
-import type { ExpectedRows, Ranges } from './expected-rows.ts';
+import type { ExpectedRows, Ranges } from './row-prefetch.ts';
 import type { Features } from './features.ts';
 import { type Head, isAbsentType, isLinkedType, readHead, rowType, shownType } from './head.ts';
 import { KeptRow } from './kept-row.ts';
@@ -65,7 +65,7 @@ export class DatabaseView {
   nowMs = 0;
   /**
    * Deadlines up to this time have passed. It equals `nowMs`, except for commands from a REPLICAOF source
-   * (run/following.ts).
+   * (dispatch/following.ts).
    */
   expiryMs = 0;
   /** The highest sequence of a record that was read or written: the reply waits for it. */

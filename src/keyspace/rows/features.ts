@@ -11,8 +11,8 @@
  */
 
 import { textOf, utf8 } from '../../util/bytes.ts';
-import { FEATURES, type Feature, isFeature } from '../../cluster/capabilities.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import { FEATURES, type Feature, isFeature } from '../../schema/capabilities.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
 import { messageOf } from '../../env/env.ts';
 import { Miss } from './miss.ts';

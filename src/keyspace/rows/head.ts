@@ -31,7 +31,7 @@ import type { TypeTraits } from '../../schema/family-format.ts';
 import { FAMILY_TYPE_NUMBERS, FAMILY_TYPES } from '../../schema/family-formats.ts';
 import { assert } from '../../util/assert.ts';
 import type { Bytes } from '../../util/bytes.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { EXPIRY_PREFIX, headEnd, readStamp, writeStamp } from './row-key.ts';
 import { LOCK_BYTES } from '../state/row-lock.ts';
 

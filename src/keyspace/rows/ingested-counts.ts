@@ -7,7 +7,7 @@
  * ```
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { RowCounts } from './row-counts.ts';
 import { localKey } from './row-key.ts';
 

@@ -13,13 +13,13 @@
  * "cells…"     cells that no head refers to any more: see cell-garbage.ts
  * "fields…"    hashes whose fields have deadlines: see deadline-index.ts
  * "unsent…"    linked rows that a peer lacks, and "cuts…", those with garbage: see linked/link-index.ts
- * "change…"    the change log: see changes/change-entry.ts
+ * "change…"    the change log: see features/change-feed/log/change-entry.ts
  * "dropped"    u16 BE each: slots whose rows the same batch has removed from this node
  * ```
  */
 
 import { type Bytes, copyOf, EMPTY } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store, type StoreHooks } from '../../engine/store.ts';
 import { type FirstDue, rowDeadlines } from './deadline-index.ts';

@@ -17,7 +17,7 @@ import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES, type PieceSizes } from '../cells/string-pieces.ts';
 import { Centre } from './centre.ts';
-import { ExpectedRows, type Ranges } from './expected-rows.ts';
+import { ExpectedRows, type Ranges } from './row-prefetch.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, isLinkedType, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
@@ -51,7 +51,7 @@ export class Keyspace {
   readonly linkedKeys: LinkedKeys;
   /**
    * Turns what a view has staged in a linked row into entries. It depends on the rules of Redis's types, so the server
-   * sets it (commands/linked/local-changes.ts). Throws `Miss`, and an error for the client if the change is refused.
+   * sets it (links/crdt/local-changes.ts). Throws `Miss`, and an error for the client if the change is refused.
    */
   readonly sealLinked: (view: View, row: Row) => void;
   /** Strings that are in pieces already keep their piece size. */

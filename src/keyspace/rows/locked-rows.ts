@@ -11,7 +11,7 @@
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { Batch } from '../../engine/store.ts';
 import type { RowName } from './row-name.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../state/row-lock.ts';

@@ -8,9 +8,9 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { BLOCK_COUNT, BLOCK_SLOTS, blockOf, BlockRevisions } from '../../cluster/slot-blocks.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
+import { BLOCK_COUNT, BLOCK_SLOTS, blockOf, BlockRevisions } from '../../schema/slot-blocks.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { ExpiringCounts } from './expiring-counts.ts';
 import { headFlag } from './head.ts';
 import { SYSTEM_DATABASE } from './row-key.ts';

@@ -6,7 +6,7 @@
  * element of a row   head | element tag u8 (1..0xfe) | element bytes
  * expiry index       0x4000 u16 BE | see deadline-index.ts
  * rows of this node  0x4001 u16 BE | name                                            (flush markers, counts, …)
- * secondary indexes  from 0x5000 u16 BE | see indexes/index-keys.ts
+ * secondary indexes  from 0x5000 u16 BE | see search/index/index-keys.ts
  * key order          from 0xd000 u16 BE | see order/order-keys.ts
  * ```
  *
@@ -16,7 +16,7 @@
  */
 
 import { type Bytes, bytesOf, copyInto, latin1 } from '../../util/bytes.ts';
-import { crc16, OPEN_BRACE, SLOT_MASK, slotOf } from '../../cluster/slot.ts';
+import { crc16, OPEN_BRACE, SLOT_MASK, slotOf } from '../../schema/slot.ts';
 
 export const SYSTEM_DATABASE = 255;
 

@@ -1,7 +1,7 @@
 /** Row names, and the names of the system rows that each slot has. */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { wire } from '../../cluster/wire.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
+import { wire } from '../../util/wire.ts';
 
 /** Name of a row: its physical head key as a latin1 string. Its first two characters are the slot. */
 export type RowName = string;

@@ -9,7 +9,7 @@
  */
 
 import { compareBytes, compareRanges, copyOf, EMPTY } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
 import { Head, isAbsentType, readHead, rowType, type RowType, shownType } from './head.ts';
 import {

@@ -3,7 +3,7 @@
  * `eviction yes`, and only in memory.
  *
  * A row's size is a function of its head alone, so a write adds the difference between the new head and the old one.
- * What a slot held before counting began is added by a scan of its heads (run/eviction/size-scan.ts). So is whatever
+ * What a slot held before counting began is added by a scan of its heads (features/eviction/size-scan.ts). So is whatever
  * changes without the row writer. Such a slot is *unscanned* until then.
  *
  * Invariant: a slot that is not unscanned has exactly the sum of `sizeOfRow` over its live rows. An unscanned slot may
@@ -11,7 +11,7 @@
  */
 
 import type { Bytes } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { storedSize } from '../cells/collection-size.ts';
 import { readCollectionHead } from '../cells/element-pack.ts';
 import { storedPieceBytes } from '../cells/string-pieces.ts';

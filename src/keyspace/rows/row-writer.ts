@@ -18,7 +18,7 @@
  */
 
 import { type Bytes, copyInto, EMPTY, pooledCopy } from '../../util/bytes.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
+import { writeU32 } from '../../util/big-endian.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import { endCells, garbageKey } from '../cells/cell-garbage.ts';
 import { type CellChanges, putCellChanges } from '../cells/element-cells.ts';
@@ -73,7 +73,7 @@ export interface DerivedEntries {
   rebuild(): void;
 }
 
-/** Keeps the secondary indexes in step with the rows (indexes/local-indexes.ts). No method throws `Miss`. */
+/** Keeps the secondary indexes in step with the rows (search/index/local-indexes.ts). No method throws `Miss`. */
 export interface IndexHook extends DerivedEntries {
   /** Forgets the rows of a batch that was never written. */
   beginBatch(): void;
@@ -92,7 +92,7 @@ export interface OrderHook extends DerivedEntries {
 }
 
 /**
- * Records which rows change (changes/change-log.ts). It reads nothing. All methods but `noteEviction` may throw
+ * Records which rows change (features/change-feed/log/change-log.ts). It reads nothing. All methods but `noteEviction` may throw
  * `EngineError`.
  */
 export interface ChangeHook {

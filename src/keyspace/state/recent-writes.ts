@@ -12,7 +12,7 @@
  * - Every version that this replica has stored is in the log, or its stamp is at most `unloggedStamp`.
  */
 
-import { readU16, readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU16, readU32, writeU32 } from '../../util/big-endian.ts';
 import { type Bytes, bytesOf, copyInto, EMPTY } from '../../util/bytes.ts';
 import type { Head } from '../rows/head.ts';
 import type { RowListener } from '../rows/keyspace-state.ts';

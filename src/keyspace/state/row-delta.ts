@@ -31,8 +31,8 @@
 
 import { assert } from '../../util/assert.ts';
 import { copyInto, EMPTY, pooledCopy } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { elementLength, packCollection, readCollectionHead } from '../cells/element-pack.ts';
 import type { DroppedRange, EarlierChanges, Elements, Shadowed, StagedElement } from '../cells/elements.ts';

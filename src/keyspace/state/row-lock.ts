@@ -18,7 +18,7 @@
  * After a restart it does not know that for the lanes of its previous run, so it takes only lanes that are absent.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import type { RowName } from '../rows/row-name.ts';
 import { readStamp, SYSTEM_DATABASE, writeStamp } from '../rows/row-key.ts';
 import { compareVersions, type Version } from '../versions/version.ts';

@@ -26,8 +26,8 @@
  */
 
 import { copyInto, EMPTY, pooledBytes, pooledCopy } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import {
   hasElements,
   type Head,

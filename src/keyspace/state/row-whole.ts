@@ -1,6 +1,6 @@
 /** Expands deltas (row-delta.ts) into elements or whole states, on a node that holds their base. */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
 import { CellElements } from '../cells/element-cells.ts';

@@ -15,9 +15,9 @@
  * Invariant: a database's marker in a slot never decreases, until the slot leaves this node.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { localKey, SYSTEM_DATABASE } from '../rows/row-key.ts';
 import { compareVersions, readVersion, VERSION_BYTES, writeVersion, type Version } from '../versions/version.ts';
 

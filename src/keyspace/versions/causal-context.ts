@@ -12,7 +12,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { type CausalContext, NO_CONTEXT } from './siblings.ts';
 import { putVersions, takeVersions } from './version-codec.ts';
 import type { Version } from './version.ts';

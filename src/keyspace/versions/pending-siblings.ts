@@ -8,7 +8,7 @@
  * ```
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { Bytes } from '../../util/bytes.ts';
 import { decodeSiblings, encodeSiblings } from './sibling-codec.ts';
 import { type CausalContext, joinContexts, mergeSiblings, type SiblingRow } from './siblings.ts';

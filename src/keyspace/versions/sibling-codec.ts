@@ -11,7 +11,7 @@
  * is a `DamagedError`. A set without values belongs to a tombstone, and any other to a string.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { Sibling, SiblingRow } from './siblings.ts';
 import { putVersion, putVersions, takeVersion, takeVersions } from './version-codec.ts';
 

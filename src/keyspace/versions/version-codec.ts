@@ -1,8 +1,8 @@
 /** Reads and writes versions in messages and states: u64 stamp | u32 actor, the same bytes as `writeVersion`. */
 
-import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { Version } from './version.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 export function putVersion(writer: ByteWriter, { stamp, actor }: Version): ByteWriter {
   return writer.u64(stamp).u32(actor);

@@ -8,7 +8,7 @@
  * Those of two nodes differ in their actor.
  */
 
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 
 export interface Version {

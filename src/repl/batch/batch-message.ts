@@ -20,14 +20,14 @@
  * `DamagedError`, and copies the states.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { pooledCopy, Viewer } from '../../util/bytes.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { WriteMark } from './write-marks.ts';
 
 /**

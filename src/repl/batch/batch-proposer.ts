@@ -2,7 +2,7 @@
 
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { allReachableSupport, type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import { LateWaits } from '../../cluster/late-waits.ts';

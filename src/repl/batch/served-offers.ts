@@ -22,7 +22,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { Timers } from '../../env/env.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';

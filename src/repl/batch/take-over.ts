@@ -15,7 +15,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { Timers } from '../../env/env.ts';
 import { equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';

@@ -3,7 +3,7 @@
  * began then knows that the rows were already the same when it began, and need not read them again.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import type { Bytes } from '../../util/bytes.ts';
 

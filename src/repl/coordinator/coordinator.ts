@@ -30,7 +30,7 @@ import { RowBallots } from './row-ballots.ts';
 import { type LookElsewhere, RowReads } from './row-reads.ts';
 import { RegisterCore } from '../register/register-core.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
-import { ChangeRunner, maxBatchOn } from './change-runner.ts';
+import { ChangeRunner, maxBatchOn } from './handler-runner.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-deps.ts';
 import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';

@@ -15,7 +15,7 @@
  * For rows under a lease, B is a version of the lease's journal.
  *
  * ```
- * learner reply   u8 5 | u64 stamp | u32 actor | the answer, as in run/cluster/codecs/forward-codec.ts
+ * learner reply   u8 5 | u64 stamp | u32 actor | the answer, as in routing/codecs/forward-codec.ts
  * of a journal    u8 6 | u64 stamp | u32 actor | u16 the journal's slot | the same
  * question        u8 4 | u64 stamp | u32 actor | name of the row
  * its answer      u8 5 chosen | u8 3 uncertain
@@ -25,9 +25,9 @@
  */
 
 import { copyInto, latin1, pooledBytes } from '../../util/bytes.ts';
-import { readU16, writeU16 } from '../../cluster/big-endian.ts';
+import { readU16, writeU16 } from '../../util/big-endian.ts';
 import type { Answer } from '../../cluster/bus.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { isRowName, journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 

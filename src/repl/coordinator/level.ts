@@ -5,7 +5,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { ConsistencyLevel, Policy } from '../../cluster/policy.ts';
+import type { ConsistencyLevel, Policy } from '../../schema/policy.ts';
 import { bitCount, isMajority, type Tally } from '../register/quorum.ts';
 
 /**

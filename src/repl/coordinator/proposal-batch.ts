@@ -2,7 +2,7 @@
 
 import { assert } from '../../util/assert.ts';
 import { EMPTY, pooledCopy } from '../../util/bytes.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
+import { writeU32 } from '../../util/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod } from '../../cluster/bus-method.ts';

@@ -14,7 +14,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
+import { writeU32 } from '../../util/big-endian.ts';
 import { BATCH_BYTES, BATCH_PARTS, Bundle, type Ended, REQUEST_HEADER } from '../../cluster/bus-batch.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';

@@ -4,7 +4,7 @@
  */
 
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { wireRowName } from '../../keyspace/rows/row-name.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 

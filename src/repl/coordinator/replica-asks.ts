@@ -14,7 +14,7 @@
 
 import { pooledCopy } from '../../util/bytes.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { BusOutcome, Outgoing } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';

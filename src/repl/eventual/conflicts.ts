@@ -33,7 +33,7 @@ import { type Ledger, MAX_LEDGER_BYTES } from './ledger.ts';
 import type { Answered } from '../coordinator/replica-asks.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /**
  * The most eventual writes that this node remembers having made while it could not reach a majority. The oldest are

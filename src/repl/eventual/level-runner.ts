@@ -60,7 +60,7 @@ export interface LevelOptions {
   /** Whether a replica of the slot is so new that it may still lack rows (new-replicas.ts). */
   hasNewReplica?(slot: number): boolean;
   /**
-   * Called for each eventual write. The tombstone purge must know whether there are any (modules/purge/weak-writes.ts).
+   * Called for each eventual write. The tombstone purge must know whether there are any (wiring/purge/weak-writes.ts).
    */
   readonly onWrite?: () => void;
   /** Sends a request to a replica. The default is `Coordinator.deliver`. */

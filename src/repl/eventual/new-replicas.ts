@@ -10,7 +10,7 @@
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { changedStretches } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 
 const NEW_MS = 60_000;
 

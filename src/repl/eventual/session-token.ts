@@ -19,7 +19,7 @@
  */
 
 import { crc32c } from '@node-rs/crc32';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import {

@@ -22,7 +22,7 @@
 import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
 import { type Head, isRowType, rowType, type RowType, shownType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
@@ -31,10 +31,10 @@ import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-import { looksAsBefore } from './change-feed.ts';
+import { looksAsBefore } from './invalidation-feed.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { notice, method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { assert } from '../../util/assert.ts';
 
 /**

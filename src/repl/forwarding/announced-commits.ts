@@ -7,7 +7,7 @@
 
 import type { MemberId } from '../../cluster/member.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { RowLock } from '../../keyspace/state/row-lock.ts';
 import type { TrackedRequest } from './tracked-request.ts';
 

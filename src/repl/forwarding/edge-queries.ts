@@ -1,6 +1,6 @@
 /** Collects the edges (lineage/edge.ts) that the search for the outcome of a write needs. */
 
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';

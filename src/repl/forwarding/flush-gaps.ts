@@ -14,7 +14,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { Failed, method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { FlushedHeads } from '../../keyspace/state/flushed-heads.ts';
 import type { RecentWrites } from '../../keyspace/state/recent-writes.ts';

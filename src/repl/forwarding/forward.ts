@@ -42,7 +42,7 @@ import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { lateOf, tallyOf } from '../register/quorum.ts';
@@ -95,7 +95,7 @@ export interface ForwarderReplica {
   whenDurable(sequence: number, run: () => void): void;
 }
 
-/** Its payloads are specified in run/cluster/codecs/, and are written and read in place. */
+/** Its payloads are specified in routing/codecs/, and are written and read in place. */
 export const FORWARD = method({
   name: 'FORWARD',
   number: busMethod.FORWARD,

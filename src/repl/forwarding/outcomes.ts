@@ -37,7 +37,7 @@ import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
 import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { type Hooks, hook } from '../../util/hooks.ts';
 import { assert } from '../../util/assert.ts';
 import { AnnouncedCommits, OPEN_REQUESTS } from './announced-commits.ts';

@@ -14,7 +14,7 @@
  */
 
 import { copyInto, pooledBytes } from '../../util/bytes.ts';
-import { readU16, readU32, writeU16, writeU32 } from '../../cluster/big-endian.ts';
+import { readU16, readU32, writeU16, writeU32 } from '../../util/big-endian.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 

@@ -19,7 +19,7 @@
  *   because a hint for it could not be stored.
  */
 
-import { PacedQueue } from '../../util/paced-queue.ts';
+import { PacedQueue } from '../../background/paced-queue.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -27,7 +27,7 @@ import { distinctReplicas } from '../../cluster/replicas.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Store } from '../../engine/store.ts';
 import { monotonicMs, tickEnd, type Env, type Timer } from '../../env/env.ts';
-import { readU32, writeU32 } from '../../cluster/big-endian.ts';
+import { readU32, writeU32 } from '../../util/big-endian.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { HintCore, type HintEffect, type HintEvent, type HintLimits } from './hint-core.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';

@@ -7,7 +7,7 @@
  * at or below the purge watermark,      Dropped. It was delivered before, and comes from a restored copy of this
  *   and no purge has skipped this node  node's data.
  * the row is absent, and a purge        Put into the ledger. The row may have been deleted later, and its tombstone
- *   may have skipped this node          removed (modules/purge/weak-writes.ts).
+ *   may have skipped this node          removed (wiring/purge/weak-writes.ts).
  * the row has a later write             Dropped. The write has lost, as it would have if it had arrived in time.
  * the row is locked                     Tried again later.
  * otherwise                             Written at a quorum, under a new version.
@@ -35,7 +35,7 @@ const TIMEOUT_MS = 2_000;
 export interface LateHintsOptions {
   readonly coordinator: Pick<Coordinator, 'changeHead' | 'nowMs'>;
   readonly env: Pick<Env, 'clock' | 'log'>;
-  /** See modules/purge/weak-writes.ts. */
+  /** See wiring/purge/weak-writes.ts. */
   readonly weakWrites: { readonly passed: number | undefined; announce(): void };
   readonly ledger: Ledger;
   readonly peers: Pick<Peers, 'call'>;

@@ -48,7 +48,7 @@ export interface PendingWritesOptions {
   hasMajority(row: RowName): boolean;
   /** Whether this node is about to be removed from its cluster, and so must not store further writes. */
   isLeaving(): boolean;
-  /** Called for each write. The tombstone purge must know that members store writes (modules/purge/weak-writes.ts). */
+  /** Called for each write. The tombstone purge must know that members store writes (wiring/purge/weak-writes.ts). */
   onWrite(): void;
   /** Merges the writes into the row's register. Resolves to the version of that write, or to undefined on failure. */
   deliver(delivery: Delivery): Promise<Version | undefined>;

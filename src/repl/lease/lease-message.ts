@@ -19,12 +19,12 @@
  * ```
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { method, notice } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 export const kind = {
   SAME: 1,

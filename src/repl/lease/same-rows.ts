@@ -6,7 +6,7 @@
  * a majority agrees, and waits for no replica that is late.
  */
 
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { sleep } from '../../env/env.ts';

@@ -11,7 +11,7 @@
  * An edge is a fact about one proposal. Losing one can make an outcome unknown, but never wrong.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions } from '../../keyspace/versions/version.ts';

@@ -9,7 +9,7 @@
 
 import { STAMP_MS } from '../register/ballot-cache.ts';
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';

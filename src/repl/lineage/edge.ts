@@ -15,12 +15,12 @@
  */
 
 import { EMPTY } from '../../util/bytes.ts';
-import type { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, versionText } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
-import { readU32, readU64 } from '../../cluster/big-endian.ts';
+import { readU32, readU64 } from '../../util/big-endian.ts';
 
 /** The longest answer that a receipt keeps. The size is limited because every replica gets a copy of the receipt. */
 export const MAX_RECEIPT_BYTES = 4 * 1024 * 1024;

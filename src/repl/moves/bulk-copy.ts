@@ -17,11 +17,11 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import {
   type BulkRequest,

@@ -14,12 +14,12 @@
  * `slots` is encoded as in replica/slot-list.ts. Decoding anything else throws a `DamagedError`.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { readSlots, slotRanges, slotsIn, writeSlots } from '../replica/slot-list.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const requestKind = { digests: 1, open: 2, send: 3, close: 4 } as const;
 const digestKind = { INELIGIBLE: 0, UNBUILT: 1, KNOWN: 2 } as const;

@@ -15,10 +15,10 @@
  * that the markers are in place before the keys arrive.
  */
 
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../util/byte-cursor.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 export const entryKind = { ROW: 1, ELEMENT: 2, COLLECTION_END: 3, SNAPSHOT_END: 4 } as const;
 

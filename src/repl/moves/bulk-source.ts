@@ -10,10 +10,10 @@
  */
 
 import { EMPTY } from '../../util/bytes.ts';
-import type { ByteWriter } from '../../cluster/byte-cursor.ts';
+import type { ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import type { Snapshot, Store } from '../../engine/store.ts';
 import { type Env, monotonicMs, type Timer } from '../../env/env.ts';

@@ -8,12 +8,12 @@
  *   or was cancelled stores nothing.
  */
 
-import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { JobSpec } from '../../util/jobs.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { EngineError, isStorageError } from '../../engine/engine-error.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { Ingestion } from '../../engine/ingest/ingestion.ts';
 import type { Store } from '../../engine/store.ts';
 import { type Env, monotonicMs, sleep, type Timer, tickEnd } from '../../env/env.ts';

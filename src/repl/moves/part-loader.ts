@@ -8,8 +8,8 @@
 import type { HashTrees } from '../replica/hash-trees.ts';
 import { must } from '../../util/assert.ts';
 import { type Bytes, copyOf } from '../../util/bytes.ts';
-import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';

@@ -10,7 +10,7 @@ import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Bytes } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { sameReplicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { EngineError, isStorageError } from '../../engine/engine-error.ts';
 import type { Ingestion, PreparedRun } from '../../engine/ingest/ingestion.ts';
 import { type Clock, monotonicMs } from '../../env/env.ts';

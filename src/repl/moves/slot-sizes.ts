@@ -10,7 +10,7 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { tickEnd } from '../../env/env.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -20,7 +20,7 @@ import { heldAfterLoad, movedBytes } from './chosen-copies.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /** A replica samples the first `SAMPLE_ROWS` keys of `SAMPLE_SLOTS` slots, but stops after reading `SAMPLE_BYTES`. */
 const SAMPLE_SLOTS = 64;

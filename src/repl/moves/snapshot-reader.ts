@@ -6,8 +6,8 @@
  */
 
 import { type Bytes, compareBytes, compareRanges, equalBytes } from '../../util/bytes.ts';
-import type { ByteWriter } from '../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { ByteWriter } from '../../util/byte-cursor.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import { type Cursor, lookup, type Snapshot, type Store } from '../../engine/store.ts';
 import { cellRange } from '../../keyspace/cells/element-cells.ts';

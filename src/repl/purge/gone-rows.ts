@@ -8,7 +8,7 @@
  */
 
 import { type Bytes, copyOf, latin1 } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';

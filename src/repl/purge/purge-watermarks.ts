@@ -17,9 +17,9 @@
 import { assert } from '../../util/assert.ts';
 import { latin1 } from '../../util/bytes.ts';
 import { SharedWrite } from '../../util/shared-write.ts';
-import { readU64, writeU64 } from '../../cluster/big-endian.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { readU64, writeU64 } from '../../util/big-endian.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
 
 const SLOT_FLOORS = 'slot-floors';

@@ -25,7 +25,7 @@
  *   the replica refuses the message's epoch.
  * - *A hint* of a chosen version is such an ACCEPT too. A hint of an eventual write may be the only copy of that write,
  *   and any member may store it. So the purge skips an unreachable member that is not a replica only if the cluster has
- *   never had eventual writes (modules/purge/weak-writes.ts). If a hint at or below F still appears, for example after
+ *   never had eventual writes (wiring/purge/weak-writes.ts). If a hint at or below F still appears, for example after
  *   a crash, it creates no row (handoff/late-hints.ts).
  * - *A former replica* could regain the slot without ever learning that it had lost the slot. So a member is skipped
  *   only if it has reported a topology with the slot's current replicas. That topology makes the member drop its old
@@ -49,10 +49,10 @@
  */
 
 import { maxOf, pushAll } from '../../util/arrays.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isCurrent, type SlotEntry, type Topology } from '../../cluster/topology.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
@@ -63,7 +63,7 @@ import { type TreeRequest, TREE } from '../repair/tree-answers.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { Job } from '../../util/jobs.ts';
 
 /**
@@ -176,7 +176,7 @@ export interface PurgeOptions {
   readonly versionAt: ConvergenceOptions['versionAt'];
   /** Returns the latest topology epoch that the member is known to have stored durably, or 0. */
   epochOf(member: MemberId): number;
-  /** See modules/purge/weak-writes.ts. */
+  /** See wiring/purge/weak-writes.ts. */
   readonly weakWrites: { mayPass(floor: number): Promise<boolean> };
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;

@@ -9,7 +9,7 @@
  * The result is not a snapshot: each slot and replica is read at a different moment.
  */
 
-import { eachBlockPart } from '../../cluster/slot-blocks.ts';
+import { eachBlockPart } from '../../schema/slot-blocks.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { CountSum } from '../replica/count-sums.ts';
 import { joinedRanges, MAX_LISTED, type SlotRange, slotRanges } from '../replica/slot-list.ts';

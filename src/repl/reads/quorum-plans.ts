@@ -4,7 +4,7 @@ import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { type SlotEntry, type SlotStretch, stretchesIn } from '../../cluster/slot-stretches.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
 

@@ -21,8 +21,8 @@
 
 import { monotonicMs, type Env } from '../../env/env.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { SavedTable } from '../../engine/compaction/saved-table.ts';
 import type { Store } from '../../engine/store.ts';
 import type { TableMeta } from '../../engine/table/format.ts';

@@ -24,16 +24,16 @@
  */
 
 import { SharedWrite } from '../../util/shared-write.ts';
-import { readU64, writeU64 } from '../../cluster/big-endian.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import { readU64, writeU64 } from '../../util/big-endian.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Log } from '../../env/env.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { decodeProgress, type Progress } from './write-progress.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const KNOWN_INCARNATIONS = 'known-runs';
 

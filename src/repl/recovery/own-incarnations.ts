@@ -13,8 +13,8 @@
  * member.
  */
 
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
 
 const OWN_INCARNATIONS = 'own-runs';

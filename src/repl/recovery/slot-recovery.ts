@@ -4,7 +4,7 @@
  * other replicas. For each batch of slots with the same replicas:
  *
  * 1. Raise: the other replicas promise at least what this replica ever promised, and so refuse all older ballots.
- * 2. Journals: this replica fetches the open journals with their pending entries (replica/journal-recall.ts).
+ * 2. Journals: this replica fetches the open journals with their pending entries (repl/replica/journal-recovery.ts).
  * 3. List: the other replicas list their rows.
  * 4. Read: this replica fetches each row of which another replica has a newer version. It then votes again.
  *
@@ -14,7 +14,7 @@
  * replicas answer. It is also enough if every quorum that included this replica includes a replica that answers and is
  * not recovering itself. For n replicas and quorums of q, that takes n − q + 1 answers. With three replicas, either
  * rule requires both other replicas. A node whose data directory was rolled back to an older copy need not wait for an
- * unreachable replica that took part in no write since the copy was made (modules/rollback/rollback-check.ts).
+ * unreachable replica that took part in no write since the copy was made (wiring/rollback/rollback-check.ts).
  *
  * Why no chosen version is lost: take a version that was chosen with this replica's vote. Recovery asks at least one
  * other member of that quorum. If that member accepted the version before it promised in step 1, it lists the version.
@@ -47,9 +47,9 @@ import { maxOf } from '../../util/arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { sleep, type Env } from '../../env/env.ts';
-import { type JournalCopy, journalCopy, rowsToJudge } from '../replica/journal-recall.ts';
+import { type JournalCopy, journalCopy, rowsToJudge } from '../replica/journal-recovery.ts';
 import { HOMES } from '../replica/span.ts';
 import { decodeAnswer } from '../register/replica-codec.ts';
 import { isJournalRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';

@@ -25,7 +25,7 @@
 
 import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { type Bytes, pooledCopy } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isFullMesh } from '../../cluster/neighbours.ts';
@@ -37,7 +37,7 @@ import type { Head } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { notice } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { assert } from '../../util/assert.ts';
 import { memberWithActor } from '../register/actors.ts';
 

@@ -28,8 +28,8 @@
 
 import { unreachable } from '../../util/assert.ts';
 import { latin1, pooledBytes, writeLatin1 } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../../util/big-endian.ts';
 import { hasPayload, type Message } from '../../cluster/frame.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReplicaRequest, TemporaryRefusal } from './replica-message.ts';
@@ -37,7 +37,7 @@ import { writeStamp } from '../../keyspace/rows/row-key.ts';
 import { readVersion, VERSION_BYTES, writeVersion, type Version } from '../../keyspace/versions/version.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const requestKind = { PREPARE: 1, ACCEPT: 2, READ: 3, DIRECT: 4 } as const;
 const kindFlag = { FOLLOWING: 0x20, EVENTUAL: 0x40, ALONE: 0x80 } as const;

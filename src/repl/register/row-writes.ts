@@ -3,7 +3,7 @@
  * state | u32 length, state`.
  */
 
-import { type ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { type ByteReader, type ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 
 /**

@@ -18,7 +18,7 @@
  */
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';

@@ -19,10 +19,10 @@
  * longer owns the slot, the slot has no other replica, or this node joins another cluster.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { changedStretches, stretchesIn, stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { readSlots, slotCount, type SlotRange, writeSlots } from '../replica/slot-list.ts';

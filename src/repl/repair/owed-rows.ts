@@ -13,7 +13,7 @@ import { MAX_NEIGHBOURS } from '../../cluster/neighbours.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { Jobs } from '../../util/jobs.ts';
 
 const TICK_MS = 500;

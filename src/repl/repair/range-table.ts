@@ -5,7 +5,7 @@
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { minOf } from '../../util/arrays.ts';

@@ -15,7 +15,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { type Env, monotonicMs, type Timer } from '../../env/env.ts';
 
 const POLL_MS = 50;

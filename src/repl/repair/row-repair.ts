@@ -12,7 +12,7 @@
  * collection is copied in parts (replica/row-copies.ts).
  */
 
-import { PacedQueue } from '../../util/paced-queue.ts';
+import { PacedQueue } from '../../background/paced-queue.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';

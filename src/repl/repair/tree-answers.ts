@@ -14,9 +14,9 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { readU32 } from '../../cluster/big-endian.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { readU32 } from '../../util/big-endian.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import {
   encodeList,
   type ListedRow,
@@ -32,7 +32,7 @@ import type { Head } from '../../keyspace/rows/head.ts';
 import { type HashTrees, RowHasher, SLOT_WORDS } from '../replica/hash-trees.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const DIGESTS = 1;
 const LEAVES_OF = 2;

@@ -8,7 +8,7 @@ import { type SlotStretch, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Emitter } from '../../util/emitter.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { lookup } from '../../engine/store.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
 import { visitRange, type WalkDeps } from '../replica/slot-walk.ts';

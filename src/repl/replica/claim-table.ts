@@ -17,7 +17,7 @@
  *   that write, unless it is older than a holder. So batches starve nobody.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type RowName, slotOfRow, speaksForSlot } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';

@@ -29,7 +29,7 @@ import { ANY_DATABASE, type SlotRange, LIST, COUNT, type CountRequest, hasSlot, 
 import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, Failed } from '../../cluster/rpc.ts';
-import { wire, type Codec } from '../../cluster/wire.ts';
+import { wire, type Codec } from '../../util/wire.ts';
 import type { SlotQueries } from './slot-queries.ts';
 
 export interface ClientListDeps {

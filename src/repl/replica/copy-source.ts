@@ -24,7 +24,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { Env, Timer } from '../../env/env.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
@@ -45,7 +45,7 @@ import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { Failed, method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /**
  * A collection is sent in parts. A part ends after this many elements or after `PART_BYTES` bytes, which is about a

@@ -6,8 +6,8 @@
  * count at both, and each slot with keys has the same digest.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { BLOCK_COUNT, BLOCK_SLOTS, blockOf, eachBlockPart } from '../../cluster/slot-blocks.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
+import { BLOCK_COUNT, BLOCK_SLOTS, blockOf, eachBlockPart } from '../../schema/slot-blocks.ts';
 import type { RowCounts } from '../../keyspace/rows/row-counts.ts';
 import type { HashTrees } from './hash-trees.ts';
 import { ANY_DATABASE, type SlotRange } from './slot-list.ts';

@@ -19,7 +19,7 @@
  */
 
 import { copyOf, latin1 } from '../../util/bytes.ts';
-import { readU16 } from '../../cluster/big-endian.ts';
+import { readU16 } from '../../util/big-endian.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import {

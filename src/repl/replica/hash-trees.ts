@@ -26,10 +26,10 @@
  */
 
 import type { Bytes } from '../../util/bytes.ts';
-import { readU32, readU64, writeU32, writeU64 } from '../../cluster/big-endian.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
-import { BlockRevisions } from '../../cluster/slot-blocks.ts';
+import { readU32, readU64, writeU32, writeU64 } from '../../util/big-endian.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
+import { BlockRevisions } from '../../schema/slot-blocks.ts';
 import type { Store } from '../../engine/store.ts';
 import { type Head, rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState, RowListener } from '../../keyspace/rows/keyspace-state.ts';

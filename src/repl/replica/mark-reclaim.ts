@@ -15,7 +15,7 @@
 
 import { pushAll } from '../../util/arrays.ts';
 import { copyOf, equalBytes } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
 import { tickEnd, type Timer, type Timers } from '../../env/env.ts';

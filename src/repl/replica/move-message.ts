@@ -10,7 +10,7 @@
  * `DamagedError`.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import {
   compareVersions,
   readVersion,
@@ -23,7 +23,7 @@ import { hasSlot, readSlots, type SlotRange, writeSlots } from './slot-list.ts';
 import type { Claim, ClaimTable } from './claim-table.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 const FENCE = 1;
 const RAISE = 2;

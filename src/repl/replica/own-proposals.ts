@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { lookup } from '../../engine/store.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { type RowName, slotOfRow, speaksForSlot } from '../../keyspace/rows/row-name.ts';

@@ -14,7 +14,7 @@
  */
 
 import { Copier, copyInto, latin1, writeLatin1 } from '../../util/bytes.ts';
-import { readU16 } from '../../cluster/big-endian.ts';
+import { readU16 } from '../../util/big-endian.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type Batch, Found, lookup, type Store } from '../../engine/store.ts';
 import { type BallotClock, takesDirect } from '../register/acceptor.ts';

@@ -18,7 +18,7 @@ import { utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import type { ArrivedBatch } from '../../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { isCurrent, type Topology } from '../../cluster/topology.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';

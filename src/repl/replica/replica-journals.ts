@@ -30,7 +30,7 @@
 import { must } from '../../util/assert.ts';
 import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import { type Timers, tickEnd } from '../../env/env.ts';

@@ -11,11 +11,11 @@
  * - A slot leaves these states only when it is recovered or confirmed, or when this node no longer owns it.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
-import { type JournalCopy, JournalRecall } from './journal-recall.ts';
+import { type JournalCopy, JournalRecall } from './journal-recovery.ts';
 import type { Waiter } from './waiting-line.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
@@ -48,7 +48,7 @@ export interface RecallDeps {
 }
 
 export class ReplicaRecall {
-  /** Set while a backup is being restored, during which this node votes on no slot (run/restore/node-restore.ts). */
+  /** Set while a backup is being restored, during which this node votes on no slot (features/restore/node-restore.ts). */
   isSuspended = false;
   private readonly deps: RecallDeps;
   private readonly journals: JournalRecall;

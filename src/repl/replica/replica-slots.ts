@@ -11,7 +11,7 @@
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { changedStretches, stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { SlotEntry, Topology } from '../../cluster/topology.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';

@@ -28,7 +28,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { isCurrent, type SlotEntry } from '../../cluster/topology.ts';
 import { isCorruption, isStorageError } from '../../engine/engine-error.ts';

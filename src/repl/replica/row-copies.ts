@@ -25,7 +25,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';

@@ -1,7 +1,7 @@
 /** Rows of another replica as the records of a sorted run, which the engine can ingest. A row has the index of its head. */
 
 import type { Bytes } from '../../util/bytes.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
+import { writeU32 } from '../../util/big-endian.ts';
 import type { SortedRun } from '../../engine/ingest/sorted-run.ts';
 import { ELEMENT_HEADER, FLAGS_AT, type Head, headFlag, isAbsentType, readHead } from '../../keyspace/rows/head.ts';
 import { elementKey, headEnd, slotOfHead, writeStamp } from '../../keyspace/rows/row-key.ts';

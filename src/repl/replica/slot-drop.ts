@@ -15,7 +15,7 @@
  */
 
 import { copyOf } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup, type Batch, type Cursor, type Store } from '../../engine/store.ts';
 import { monotonicMs, sleep, tickEnd, type Env } from '../../env/env.ts';

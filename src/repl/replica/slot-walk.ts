@@ -6,7 +6,7 @@
  */
 
 import { latin1 } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { lookup, type Cursor, type Store } from '../../engine/store.ts';
 import { tickEnd, type Timers } from '../../env/env.ts';
 import { Head, isAbsentType, readHead, shownType } from '../../keyspace/rows/head.ts';

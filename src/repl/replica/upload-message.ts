@@ -12,7 +12,7 @@
  * A version is a u64 stamp and a u32 actor. Any other request causes a `DamagedError`.
  */
 
-import { ByteReader, type ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, type ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import type { PackedElement } from '../../keyspace/cells/element-steps.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -22,7 +22,7 @@ import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.t
 import { readName } from '../register/row-writes.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /** Identifies an upload: a large value that a transaction sends to the replicas in parts before it commits. */
 export interface UploadName {

@@ -22,7 +22,7 @@
  */
 
 import { copyOf, EMPTY } from '../../util/bytes.ts';
-import { ByteReader, ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup, type Store, whenDurable } from '../../engine/store.ts';
 import { type Env, sleep, type Timer } from '../../env/env.ts';

@@ -9,7 +9,7 @@
  * Decoding any other bytes throws a `DamagedError`.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';

@@ -10,7 +10,7 @@ import { aboutOf, type Membership } from '../../cluster/membership.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 interface Hold {
   readonly isHolding: boolean;

@@ -10,7 +10,7 @@
  * A request is valid if and only if its version and kind are known and no bytes are left over.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { Member } from '../../cluster/member.ts';
 
 const VERSION = 1;

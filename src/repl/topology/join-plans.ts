@@ -1,6 +1,6 @@
 /** Decides whether a node may become a member, and how that changes the topology document. */
 
-import { type CapabilitySet, missingFeature } from '../../cluster/capabilities.ts';
+import { type CapabilitySet, missingFeature } from '../../schema/capabilities.ts';
 import type { Member } from '../../cluster/member.ts';
 import { MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { addingShard, afterRestart } from './steering-plans.ts';

@@ -14,14 +14,14 @@
  *   CLUSTER FORGET proposes it only if no document since the promised epoch has given it one (topology-forget.ts).
  */
 
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { Member } from '../../cluster/member.ts';
 import type { Log } from '../../env/env.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /** The name of the durable value with the promised epoch, in decimal. It is empty or absent if there is no promise. */
 const LEAVING = 'leaving';

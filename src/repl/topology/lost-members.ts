@@ -11,7 +11,7 @@
 
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { Admission } from '../../cluster/bus-meeting.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';

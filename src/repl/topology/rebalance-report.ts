@@ -10,10 +10,10 @@
  * Decoding any other bytes throws a `DamagedError`.
  */
 
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { method, notice } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /** In the state `waiting`, every remaining move needs a member that is down. */
 const STATES = ['idle', 'planning', 'moving', 'waiting', 'paused'] as const;

@@ -4,7 +4,7 @@
  */
 
 import type { Bus } from '../../cluster/bus.ts';
-import { type Feature, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
+import { type Feature, OWN_CAPABILITIES } from '../../schema/capabilities.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { FeatureAgreement } from '../../keyspace/rows/features.ts';

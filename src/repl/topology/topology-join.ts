@@ -9,14 +9,14 @@
  * The shards of a machine (cluster/machines.ts) join through its first shard, which adds them to its own machine.
  */
 
-import type { Policy } from '../../cluster/policy.ts';
+import type { Policy } from '../../schema/policy.ts';
 import { must } from '../../util/assert.ts';
 import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../cluster/cluster-id.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import type { Feature } from '../../cluster/capabilities.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import type { Feature } from '../../schema/capabilities.ts';
 import { priority } from '../../cluster/frame.ts';
 import { byMachine } from '../../cluster/machines.ts';
 import { foundTopology, type Topology } from '../../cluster/topology.ts';
@@ -27,7 +27,7 @@ import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { encodeJoin, decodeJoin, type Entry, type JoinRequest } from './join-message.ts';
 import { entering, NOT_A_MEMBER, updating } from './join-plans.ts';
 
@@ -65,7 +65,7 @@ export interface TopologyJoinOptions {
   readonly shard?: JoiningShard | undefined;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
   readonly keeper: TopologyKeeper;
-  /** The initial key policies (cluster/policy.ts) if this node founds a cluster. By default there are none. */
+  /** The initial key policies (schema/policy.ts) if this node founds a cluster. By default there are none. */
   readonly policies?: readonly Policy[];
   /** The features that this node's data uses, which a cluster that it founds must have. By default there are none. */
   features?(): readonly Feature[];

@@ -20,8 +20,8 @@ import { assert, must } from '../../util/assert.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
 import { allowanceMs } from '../../cluster/bus-silence.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
-import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../cluster/capabilities.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
+import { type Capability, type CapabilitySet, OWN_CAPABILITIES } from '../../schema/capabilities.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
@@ -31,10 +31,10 @@ import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { adoptTopology, isReplicated, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 import { method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import type { PeerDelays } from '../../cluster/peer-delays.ts';
 
 /** The name of the durable value that holds the topology document that this node uses, encoded by topology-codec.ts. */

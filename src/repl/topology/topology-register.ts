@@ -19,7 +19,7 @@ import { minOf, pushAll } from '../../util/arrays.ts';
 import { assert, AssertionError, must } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';

@@ -17,12 +17,12 @@
 
 import { concatBytes, copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Answer, Arrival } from '../../cluster/bus.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Log } from '../../env/env.ts';
 import { Acceptor, type BallotClock } from '../register/acceptor.ts';
-import type { DurableValues } from '../../cluster/durable-values.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import { decodeRequest, encodeAnswer, REPLICA } from '../register/replica-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';

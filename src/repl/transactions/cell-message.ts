@@ -4,7 +4,7 @@
  */
 
 import { Failed, method } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import {
   answerQuestion,
   type CellAnswer,

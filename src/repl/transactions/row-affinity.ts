@@ -20,7 +20,7 @@ import { type RowName, slotOfRow, wireRowName } from '../../keyspace/rows/row-na
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { notice } from '../../cluster/rpc.ts';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 
 /**
  * How long this node remembers that a row is contended or large. If that still holds afterwards, a few transactions

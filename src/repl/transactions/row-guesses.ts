@@ -14,7 +14,7 @@
  */
 
 import { equalBytes } from '../../util/bytes.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
 import {
   decodeRowState,

@@ -8,7 +8,7 @@
  *                    u8 watched versions, each: u8 live | u64 stamp | u32 actor
  *           apply    u8 0 no write, 1 a write without a state, 2 a write | the state, to the end
  *           decide   the decision, as a transaction record stores it
- * answer    as in run/cluster/codecs/forward-codec.ts; done: u8 1 | u64 stamp | u32 actor | result
+ * answer    as in routing/codecs/forward-codec.ts; done: u8 1 | u64 stamp | u32 actor | result
  * result    u8 1 locked | state, if any   2 busy | 24 bytes lock   3 stale   4 applied   5 decided | decision   6 over
  * ```
  *
@@ -19,8 +19,8 @@
 
 import { assert } from '../../util/assert.ts';
 import { writeLatin1 } from '../../util/bytes.ts';
-import { writeU32 } from '../../cluster/big-endian.ts';
-import { ByteReader, DamagedError } from '../../cluster/byte-cursor.ts';
+import { writeU32 } from '../../util/big-endian.ts';
+import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';

@@ -21,7 +21,7 @@
  */
 
 import { unreachable } from '../../util/assert.ts';
-import { ByteReader, ByteWriter, DamagedError } from '../../cluster/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';

@@ -10,7 +10,7 @@
  * - An upload sends at most one part per tick, and a replica has at most about WINDOW_PARTS parts unanswered.
  */
 
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';

@@ -1,17 +1,17 @@
 /** Parses the arguments of FT.AGGREGATE, and checks that each step uses only properties that its rows can have. */
 
-import { ArgumentReader, badArguments } from '../argument-reader.ts';
-import type { ByteText } from '../byte-text.ts';
-import { compileSearch, distanceNames } from '../compile.ts';
-import { attributeNamed, type IndexDefinition } from '../definition.ts';
-import { parseQueryOption, type QueryOptions } from '../request-parser.ts';
-import { notSupported, SearchError } from '../search-error.ts';
+import { ArgumentReader, badArguments } from '../query/argument-reader.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import { compileSearch, distanceNames } from '../query/compile.ts';
+import { attributeNamed, type IndexDefinition } from '../query/definition.ts';
+import { parseQueryOption, type QueryOptions } from '../query/request-parser.ts';
+import { notSupported, SearchError } from '../query/search-error.ts';
 import { compileExpression, type Evaluate } from './expression.ts';
 import { MAX_PARTS } from './limits.ts';
 import { compileLoad, KEY_PROPERTY, type Load, SCORE_PROPERTY } from './loads.ts';
 import type { Aggregation, CursorOptions, GroupStep, LimitStep, SortStep, Step } from './plan.ts';
 import { REDUCERS } from './reducers.ts';
-import type { Search, SearchRequest } from '../search.ts';
+import type { Search, SearchRequest } from '../query/search.ts';
 
 /** From this dialect on, a JSON path yields an array of all its matches. */
 const ARRAY_DIALECT = 3;

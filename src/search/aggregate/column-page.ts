@@ -1,7 +1,7 @@
 /** A page of matches as an index stores them: by column. GROUPBY reads it as it is, and the other steps need its rows. */
 
-import type { ByteText } from '../byte-text.ts';
-import { type Column, columnOf, valueAt, valuesOf } from '../column.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import { type Column, columnOf, valueAt, valuesOf } from '../query/column.ts';
 import type { ReadRow, ResultRow, Value } from './value.ts';
 
 export class ColumnPage {

@@ -10,14 +10,14 @@
  * result of its operator null instead, because a write must not fail. Conditions are 1 or 0.
  */
 
-import { parseNumber } from '../argument-reader.ts';
-import type { ByteText } from '../byte-text.ts';
-import { notSupported, SearchError } from '../search-error.ts';
+import { parseNumber } from '../query/argument-reader.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import { notSupported, SearchError } from '../query/search-error.ts';
 import { FUNCTIONS } from './functions.ts';
 import { MAX_EXPRESSION_DEPTH, MAX_EXPRESSION_TOKENS } from './limits.ts';
 import { compareValues, isTrue, numberOf, OperandError, operandOf, scalarText, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
-import { cost } from '../limits.ts';
+import { cost } from '../query/limits.ts';
 
 /** Where an expression finds its properties. A `Map` will do. */
 export interface Properties {

@@ -4,15 +4,15 @@
  */
 
 import { bytesText } from '../../util/bytes.ts';
-import { type ByteText, decodeText, encodeText, foldCase } from '../byte-text.ts';
-import { metresBetween, parsePoint } from '../geo.ts';
-import type { GeoPoint } from '../query.ts';
-import { SearchError } from '../search-error.ts';
+import { type ByteText, decodeText, encodeText, foldCase } from '../../util/byte-text.ts';
+import { metresBetween, parsePoint } from '../query/geo.ts';
+import type { GeoPoint } from '../query/query.ts';
+import { SearchError } from '../query/search-error.ts';
 import { MAX_TEXT_BYTES } from './limits.ts';
 import { dateOf, dayOfYear, DEFAULT_TIME_FORMAT, formatTime, parseTime } from './time.ts';
 import { numberOf, OperandError, operandOf, scalarText, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
-import { cost } from '../limits.ts';
+import { cost } from '../query/limits.ts';
 
 /** A value in an error message is cut to this length. */
 const QUOTED_BYTES = 64;

@@ -2,9 +2,9 @@
 
 import { budget, type Pacer, work } from '../../util/budget.ts';
 import { Heap } from '../../util/heap.ts';
-import type { ByteText } from '../byte-text.ts';
-import { type Column, valueAt } from '../column.ts';
-import { cost } from '../limits.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import { type Column, valueAt } from '../query/column.ts';
+import { cost } from '../query/limits.ts';
 import { ColumnPage, PageRow } from './column-page.ts';
 import type { Flow, StepContext } from './flow.ts';
 import { ENTRY_BYTES, type MemoryBudget, sizeOfValue } from './memory-budget.ts';

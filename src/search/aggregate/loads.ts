@@ -4,11 +4,11 @@ import { compilePath } from '../../json/path.ts';
 import { select } from '../../json/select.ts';
 import { serializeJson } from '../../json/serialize.ts';
 import type { Json } from '../../json/value.ts';
-import { parseNumber } from '../argument-reader.ts';
-import { type ByteText, decodeText, foldCase } from '../byte-text.ts';
-import { type Attribute, attributeNamed, type IndexDefinition } from '../definition.ts';
-import { type DocumentSource, textOfField } from '../read-document.ts';
-import type { Match } from '../search.ts';
+import { parseNumber } from '../query/argument-reader.ts';
+import { type ByteText, decodeText, foldCase } from '../../util/byte-text.ts';
+import { type Attribute, attributeNamed, type IndexDefinition } from '../query/definition.ts';
+import { type DocumentSource, textOfField } from '../query/read-document.ts';
+import type { Match } from '../query/search.ts';
 import type { ResultRow, Value } from './value.ts';
 
 export const KEY_PROPERTY = '__key';

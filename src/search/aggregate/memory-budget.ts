@@ -1,12 +1,12 @@
 /** Bounds the memory of an aggregation. The sizes are estimates of what V8 uses. */
 
 import { bytesText } from '../../util/bytes.ts';
-import { bytesOfColumns } from '../column.ts';
-import { SearchError } from '../search-error.ts';
+import { bytesOfColumns } from '../query/column.ts';
+import { SearchError } from '../query/search-error.ts';
 import type { ColumnPage } from './column-page.ts';
 import { isList, type ResultRow, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
-import { cost } from '../limits.ts';
+import { cost } from '../query/limits.ts';
 import { MAX_AGGREGATION_BYTES } from './limits.ts';
 
 /** A small object, or an entry of a `Map` or `Set`. */

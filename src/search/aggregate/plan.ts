@@ -1,7 +1,7 @@
 /** An aggregation as data: which fields to read from each match, and the steps that the rows then pass. */
 
-import type { ByteText } from '../byte-text.ts';
-import type { Search } from '../search.ts';
+import type { ByteText } from '../../util/byte-text.ts';
+import type { Search } from '../query/search.ts';
 import type { Evaluate } from './expression.ts';
 import type { Load } from './loads.ts';
 import type { Accumulator } from './reducers.ts';

@@ -1,12 +1,12 @@
 /** The reducers of GROUPBY. Each group has one accumulator for each reducer. */
 
-import { badArguments, type ArgumentReader } from '../argument-reader.ts';
-import type { ByteText } from '../byte-text.ts';
+import { badArguments, type ArgumentReader } from '../query/argument-reader.ts';
+import type { ByteText } from '../../util/byte-text.ts';
 import { MAX_SAMPLE_SIZE } from './limits.ts';
 import { ENTRY_BYTES, sizeOfValue } from './memory-budget.ts';
 import { compareInDirection, identityOf, isList, numberOf, type ReadRow, type Value } from './value.ts';
 import { budget } from '../../util/budget.ts';
-import { cost } from '../limits.ts';
+import { cost } from '../query/limits.ts';
 
 export interface Accumulator {
   /** Returns by how many bytes its memory has grown. `random` returns an integer from 0 up to, but not including, its argument. */

@@ -12,7 +12,7 @@ import type { LimitStep, SortStep, Step } from './plan.ts';
 import { RowHeap } from './row-heap.ts';
 import { compareInDirection, isTrue, type ResultRow } from './value.ts';
 import { budget, work } from '../../util/budget.ts';
-import { cost } from '../limits.ts';
+import { cost } from '../query/limits.ts';
 
 const LARGE_VALUE_BYTES = 4096;
 

@@ -1,10 +1,10 @@
 /** The values and rows that flow through a pipeline. */
 
-import { parseNumber } from '../argument-reader.ts';
-import { type ByteText, compareText } from '../byte-text.ts';
+import { parseNumber } from '../query/argument-reader.ts';
+import { type ByteText, compareText } from '../../util/byte-text.ts';
 import { budget } from '../../util/budget.ts';
-import { SearchError } from '../search-error.ts';
-import { cost } from '../limits.ts';
+import { SearchError } from '../query/search-error.ts';
+import { cost } from '../query/limits.ts';
 
 export type Value = null | number | ByteText | readonly Value[];
 

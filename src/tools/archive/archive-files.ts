@@ -14,7 +14,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'lz4-napi';
-import { wire } from '../../cluster/wire.ts';
+import { wire } from '../../util/wire.ts';
 import { type Disk, messageOf } from '../../env/env.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { ListedTable } from '../backup/backup-list.ts';
@@ -22,7 +22,7 @@ import { type BackupPlace, CATALOG, DamagedFile, readIfListed } from '../backup/
 import { archivePlace } from './archive-place.ts';
 import { type Catalog, parseCatalog } from './catalog.ts';
 import { parseShaped } from '../../util/json-shape.ts';
-import { DamagedError } from '../../cluster/byte-cursor.ts';
+import { DamagedError } from '../../util/byte-cursor.ts';
 
 export const LOG = 'log';
 export const SETTINGS = 'settings';

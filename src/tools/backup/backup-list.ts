@@ -17,7 +17,7 @@ import { textOf, utf8 } from '../../util/bytes.ts';
 import { encodeTable, LARGE_STORE, readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';
-import type { Policy } from '../../cluster/policy.ts';
+import type { Policy } from '../../schema/policy.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { type AclDefault, hasRedisRule } from '../../keyspace/rows/acl-default.ts';

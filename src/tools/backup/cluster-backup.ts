@@ -29,7 +29,7 @@ import { tablesOf, type TakenTables } from './taken-tables.ts';
 const QUIET_MS = 15_000;
 const QUIET_POLL_MS = 100;
 
-/** Nodes release tables that are not asked for within a minute (run/backups.ts). */
+/** Nodes release tables that are not asked for within a minute (features/backups/backups.ts). */
 const KEEP_MS = 10_000;
 
 /** How long the others may take to notice that a node is dead, and how often they are asked. */

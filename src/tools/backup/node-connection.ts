@@ -3,7 +3,7 @@
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { sleep, type Network, type Timers, messageOf } from '../../env/env.ts';
 import { type Answer, type BytesAnswer, ServerClient, type Login, inTime } from '../ask-server.ts';
-import { RemoteError } from '../../transfer/remote-server.ts';
+import { RemoteError } from '../../migration/remote-server.ts';
 import type { Address } from '../address.ts';
 
 /** A node that says nothing for so long is taken for lost; longer if it has to write to its disk first. */

@@ -1,11 +1,11 @@
 /**
  * Finds the entries of leases' journals that the replicas in a backup have accepted, but may not have written to their
- * rows. As in repl/replica/journal-recall.ts, these are the entry of the newest state, and the chosen entries of older ones.
+ * rows. As in repl/replica/journal-recovery.ts, these are the entry of the newest state, and the chosen entries of older ones.
  */
 
 import { journalRowOf, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions } from '../../keyspace/versions/version.ts';
-import { chosenEntryOf, journalCopy } from '../../repl/replica/journal-recall.ts';
+import { chosenEntryOf, journalCopy } from '../../repl/replica/journal-recovery.ts';
 import type { Entry } from '../../repl/replica/journal-state.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
 import { isFlushed } from './merge-rows.ts';

@@ -1,6 +1,6 @@
 /** Sends each row of a backup to the nodes that are to store it, in chunks (the entries of repl/moves/bulk-part.ts). */
 
-import { ByteWriter } from '../../cluster/byte-cursor.ts';
+import { ByteWriter } from '../../util/byte-cursor.ts';
 import { cellRange } from '../../keyspace/cells/element-cells.ts';
 import {
   ELEMENT_HEADER,
@@ -18,7 +18,7 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { entryKind } from '../../repl/moves/bulk-part.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
-import { CATALOG_ROW, type Restamping } from '../../transfer/stored-definitions.ts';
+import { CATALOG_ROW, type Restamping } from '../../migration/stored-definitions.ts';
 import { bytesText, EMPTY, latin1 } from '../../util/bytes.ts';
 import { printable } from '../tool.ts';
 import type { RowSink } from './merge-rows.ts';

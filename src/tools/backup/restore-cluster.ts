@@ -13,7 +13,7 @@
 import { dirname } from 'node:path';
 import { utf8 } from '../../util/bytes.ts';
 import { UNFINISHED_COPY } from '../../engine/open.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { CLOCK_CEILING } from '../../keyspace/versions/hlc.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';

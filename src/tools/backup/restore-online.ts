@@ -1,6 +1,6 @@
 /**
  * `kvorum restore --server`: loads a backup into a running, empty cluster of any size. Each node gets only the rows of its
- * own slots, and all nodes store theirs at the same time. run/restore/node-restore.ts says why that is safe.
+ * own slots, and all nodes store theirs at the same time. features/restore/node-restore.ts says why that is safe.
  *
  * ```
  * BEGIN, SETUP ─▶ for each range of slots: merge the copies, LOAD at the replicas, LOADED at all nodes ─▶ FINISH
@@ -10,11 +10,11 @@
  * several processes can share the work. The one that loads the last range finishes the restore.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { maxVersion } from '../../keyspace/versions/version.ts';
 import { type SlotRange, slotCount, slotRanges } from '../../repl/replica/slot-list.ts';
-import { CATALOG_ROW, DEFINITION_ROWS, Restamping } from '../../transfer/stored-definitions.ts';
+import { CATALOG_ROW, DEFINITION_ROWS, Restamping } from '../../migration/stored-definitions.ts';
 import { bytesText } from '../../util/bytes.ts';
 import { counted, printable } from '../tool.ts';
 import { type BackupList, bytesOfList, policiesOf, refuseMissingTables } from './backup-list.ts';

@@ -1,6 +1,6 @@
 /** The cluster that a backup is restored into: its members, and the steps that they all take (KV.RESTORE). */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type Clock, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';

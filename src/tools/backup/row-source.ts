@@ -1,6 +1,6 @@
 /** The rows of one node in a backup, in physical order. */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { type Cursor, lookup, type Store } from '../../engine/store.ts';
 import { ELEMENT_HEADER, Head, headFlag, readHead, rowType } from '../../keyspace/rows/head.ts';
 import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';

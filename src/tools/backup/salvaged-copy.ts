@@ -5,7 +5,7 @@
  */
 
 import { dirname } from 'node:path';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { kind } from '../../engine/log/record.ts';
 import { type Placed, Version } from '../../engine/manifest/version.ts';
 import { tablePath, type TableMeta } from '../../engine/table/format.ts';

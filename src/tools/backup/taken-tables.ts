@@ -1,7 +1,7 @@
 /** What a node has taken for a backup: its tables, and what is to be known of the node. */
 
 import type { BytesAnswer } from '../ask-server.ts';
-import type { Policy } from '../../cluster/policy.ts';
+import type { Policy } from '../../schema/policy.ts';
 import { readTable } from '../../engine/manifest/manifest.ts';
 import type { Placed } from '../../engine/manifest/version.ts';
 import { VarintReader } from '../../engine/varint.ts';

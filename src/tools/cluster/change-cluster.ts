@@ -9,7 +9,7 @@
  */
 
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
-import { RemoteError } from '../../transfer/remote-server.ts';
+import { RemoteError } from '../../migration/remote-server.ts';
 import { groupBy } from '../../util/arrays.ts';
 import { addressIn } from '../address.ts';
 import type { Login } from '../ask-server.ts';

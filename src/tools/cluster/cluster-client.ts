@@ -1,7 +1,7 @@
 /** Sends the commands of `kvorum cluster` to any member that answers, so that the tool outlasts the loss of a node. */
 
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
-import { RemoteError } from '../../transfer/remote-server.ts';
+import { RemoteError } from '../../migration/remote-server.ts';
 import { addressIn } from '../address.ts';
 import { type Answer, inTime, type Login, ServerClient } from '../ask-server.ts';
 import type { AskParts } from '../status/ask-cluster.ts';

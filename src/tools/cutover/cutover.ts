@@ -11,11 +11,11 @@
 
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
-import { compareServers, summaryOf } from '../../transfer/compare.ts';
-import { EVERYTHING } from '../../transfer/file-import.ts';
-import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
-import { RemoteDataset } from '../../transfer/remote-dataset.ts';
-import type { ServerAddress } from '../../transfer/remote-server.ts';
+import { compareServers, summaryOf } from '../../migration/compare.ts';
+import { EVERYTHING } from '../../migration/file-import.ts';
+import type { ClusterShard } from '../../migration/follow/source-shards.ts';
+import { RemoteDataset } from '../../migration/remote-dataset.ts';
+import type { ServerAddress } from '../../migration/remote-server.ts';
 import { NodeError, NodeConnection } from '../backup/node-connection.ts';
 import { fieldsIn, numberIn } from '../status/node-facts.ts';
 import { backlogOf, checkFollows, type Goal, type Info } from './backlog.ts';

@@ -2,7 +2,7 @@
 
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Disk } from '../../env/env.ts';
-import { mastersOf } from '../../transfer/follow/source-shards.ts';
+import { mastersOf } from '../../migration/follow/source-shards.ts';
 import {
   LineMistake,
   parseLine,

@@ -4,7 +4,7 @@
  */
 
 import keySlot from 'cluster-key-slot';
-import type { ClusterShard } from '../../transfer/follow/source-shards.ts';
+import type { ClusterShard } from '../../migration/follow/source-shards.ts';
 import type { BytesAnswer } from '../ask-server.ts';
 import { NodeError, type NodeConnection } from '../backup/node-connection.ts';
 

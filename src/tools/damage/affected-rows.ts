@@ -5,7 +5,7 @@
  * The WAL and the flush markers are not read, so a row that was written or flushed since may be named without need.
  */
 
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { Reference } from '../../engine/blob/reference.ts';
 import { kind } from '../../engine/log/record.ts';
 import { Version } from '../../engine/manifest/version.ts';

@@ -4,7 +4,7 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Clock, type Network, type Timers, messageOf } from '../../env/env.ts';
 import { type Address, addressIn } from '../address.ts';
 import { type Answer, ServerClient, type Login, inTime } from '../ask-server.ts';
-import { RemoteError } from '../../transfer/remote-server.ts';
+import { RemoteError } from '../../migration/remote-server.ts';
 import {
   type ClusterFacts,
   type Contact,

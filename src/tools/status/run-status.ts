@@ -2,7 +2,7 @@
 
 import { oneLine } from '../../util/one-line.ts';
 import type { Login } from '../ask-server.ts';
-import { RemoteError } from '../../transfer/remote-server.ts';
+import { RemoteError } from '../../migration/remote-server.ts';
 import { type Disk, sleep, messageOf } from '../../env/env.ts';
 import { exitCode } from '../run-tool.ts';
 import type { Address } from '../address.ts';

@@ -3,7 +3,7 @@
 import { pushAll } from '../../util/arrays.ts';
 import { maxOf } from '../../util/arrays.ts';
 import { bytesText } from '../../util/bytes.ts';
-import { SLOT_COUNT } from '../../cluster/slot.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 import { oneLine } from '../../util/one-line.ts';
 import type { Finding } from './finding.ts';
 import { linkStateOf } from './following.ts';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { policyOf } from '../../../src/cluster/policy.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
-import { backfillStep } from '../../../src/keyspace/order/order-backfill.ts';
+import { policyOf } from '../../../src/schema/policy.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
+import { backfillStep } from '../../../src/features/order/order-backfill.ts';
 import { databaseStart, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
-import { linkedPolicies } from '../../../src/link/roster.ts';
+import { linkedPolicies } from '../../../src/links/roster.ts';
 import { bytesOf } from '../../../src/util/bytes.ts';
-import { IndexedNode } from '../indexes/indexed-node.ts';
+import { IndexedNode } from '../../search/index/indexed-node.ts';
 import { entriesOf, isOrderIdle, wrongEntries } from './order-checks.ts';
 
 const KEYS = Array.from({ length: 2_000 }, (_, i) => `user:${1_000 + i}`);

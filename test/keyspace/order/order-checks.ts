@@ -1,6 +1,6 @@
 /** Compares the entries of ordered prefixes with the rows from which they are derived. */
 
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { rangeOfPrefix } from '../../../src/keyspace/order/key-range.ts';
 import { ENTRIES, PREFIXES } from '../../../src/keyspace/order/order-keys.ts';
 import { Head, isAbsentType, readHead } from '../../../src/keyspace/rows/head.ts';
@@ -15,7 +15,7 @@ import {
 } from '../../../src/keyspace/rows/row-key.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { bytesOf, latin1 } from '../../../src/util/bytes.ts';
-import { recordsIn } from '../indexes/index-checks.ts';
+import { recordsIn } from '../../search/index/index-checks.ts';
 
 /** Returns the names of the rows that have entries. */
 export async function entriesOf({ store }: Keyspace): Promise<string[]> {

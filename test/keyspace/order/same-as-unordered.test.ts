@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Prng } from '../../sim/prng.ts';
-import { IndexedNode } from '../indexes/indexed-node.ts';
+import { IndexedNode } from '../../search/index/indexed-node.ts';
 import { withoutOrder, wrongEntries } from './order-checks.ts';
 import { RandomCommands } from './random-commands.ts';
 

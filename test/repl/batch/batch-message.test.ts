@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
 import { SYSTEM_DATABASE } from '../../../src/keyspace/rows/row-key.ts';
 import { rowNameOf } from '../../../src/keyspace/rows/row-namer.ts';
 import {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Head, rowType } from '../../../src/keyspace/rows/head.ts';
-import { ChangeFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/change-feed.ts';
-import { ChangeFollower } from '../../../src/repl/feeds/change-follower.ts';
+import { ChangeFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/invalidation-feed.ts';
+import { ChangeFollower } from '../../../src/repl/feeds/invalidation-follower.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
 import { testEnv } from '../../support/test-jobs.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
 import type { RowTask } from '../../../src/repl/coordinator/coordinator.ts';
 import { rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { RowInterest, WANT_ROWS, ROW_CHANGED } from '../../../src/repl/feeds/row-interest.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteWriter } from '../../../src/cluster/byte-cursor.ts';
+import { ByteWriter } from '../../../src/util/byte-cursor.ts';
 import { type Edge, writeEdge } from '../../../src/repl/lineage/edge.ts';
 import { decodeEdges, EdgeLog } from '../../../src/repl/lineage/edge-log.ts';
 import { OutcomeFinder } from '../../../src/repl/forwarding/outcome-finder.ts';

@@ -1,6 +1,6 @@
 /** Hints over a store in memory: kept, found again, delivered when the target is back, newest only, and what ends them. */
 
-import { withJobs } from '../../../src/util/scheduler.ts';
+import { withJobs } from '../../../src/background/scheduler.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Timers } from '../../../src/env/env.ts';

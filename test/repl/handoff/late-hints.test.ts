@@ -9,7 +9,7 @@ import { LateHints, type LateHintsOptions } from '../../../src/repl/handoff/late
 import { silent } from '../../support/silent-log.ts';
 import { ballot, rowOf, stringState } from '../replica-bench.ts';
 import { PURGE } from '../../../src/repl/purge/purge.ts';
-import { wire } from '../../../src/cluster/wire.ts';
+import { wire } from '../../../src/util/wire.ts';
 import { type AskScript, scriptedPeers } from '../../support/scripted-peers.ts';
 
 const row = rowOf('a');

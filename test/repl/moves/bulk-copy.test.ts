@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
 import type { Replicas } from '../../../src/cluster/replicas.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { silentLog } from '../../../src/env/env.ts';
 import { BulkCopy, judgeSlot } from '../../../src/repl/moves/bulk-copy.ts';
 import {

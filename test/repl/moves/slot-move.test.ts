@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { applyChanges, type SlotEntry, type Topology } from '../../../src/cluster/topology.ts';
 import { MovePace } from '../../../src/repl/moves/move-pace.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
@@ -16,7 +16,7 @@ import { Prng } from '../../sim/prng.ts';
 import { rowOf, stringState, threeMembers } from '../replica-bench.ts';
 import { TestCluster } from '../replica-cluster.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
-import { wire } from '../../../src/cluster/wire.ts';
+import { wire } from '../../../src/util/wire.ts';
 import { LIST } from '../../../src/repl/replica/slot-list.ts';
 
 /** Moves everything from member 1 to 1, 2 and 3, batch by batch; returns the settled rows. */

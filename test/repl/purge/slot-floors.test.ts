@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { DurableValues } from '../../../src/cluster/durable-values.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import type { DurableValues } from '../../../src/schema/durable-values.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { SlotRange } from '../../../src/repl/replica/slot-list.ts';
 import { PurgeWatermarks } from '../../../src/repl/purge/purge-watermarks.ts';
 

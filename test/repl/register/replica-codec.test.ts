@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
 import { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from '../../../src/repl/register/replica-codec.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../../../src/repl/register/replica-message.ts';
 

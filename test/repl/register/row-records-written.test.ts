@@ -10,8 +10,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { RowHandler } from '../../../src/run/cluster/row-handler.ts';
-import { Following } from '../../../src/run/following.ts';
+import { RowHandler } from '../../../src/routing/row-handler.ts';
+import { Following } from '../../../src/dispatch/following.ts';
 import { hashCommands } from '../../../src/commands/collections/hash.ts';
 import { listCommands } from '../../../src/commands/collections/list.ts';
 import { setCommands } from '../../../src/commands/collections/set.ts';

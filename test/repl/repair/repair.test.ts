@@ -14,7 +14,7 @@ import { OwedRows } from '../../../src/repl/repair/owed-rows.ts';
 import { RowDeficit } from '../../../src/repl/repair/row-deficit.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
-import { wire } from '../../../src/cluster/wire.ts';
+import { wire } from '../../../src/util/wire.ts';
 
 function version(stamp: number): { stamp: number; actor: number } {
   return { stamp, actor: 1 };

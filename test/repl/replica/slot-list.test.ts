@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { RowType } from '../../../src/keyspace/rows/head.ts';
 import { decodeRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import {

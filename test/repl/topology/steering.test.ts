@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member } from '../../../src/cluster/member.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { applyChanges, foundTopology, type Move, type Topology } from '../../../src/cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { type Outlook, ProgressCore } from '../../../src/repl/topology/progress-core.ts';

@@ -3,7 +3,7 @@
 import type { Answer, Bus, RequestHandler } from '../../../src/cluster/bus.ts';
 import { busMethod, METHOD_ANSWERED } from '../../../src/cluster/bus-method.ts';
 import type { BusOutcome, Outgoing } from '../../../src/cluster/bus-core.ts';
-import type { DurableValues } from '../../../src/cluster/durable-values.ts';
+import type { DurableValues } from '../../../src/schema/durable-values.ts';
 import { messageType, type Message } from '../../../src/cluster/frame.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import type { Env, Log } from '../../../src/env/env.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DamagedError } from '../../../src/cluster/byte-cursor.ts';
+import { DamagedError } from '../../../src/util/byte-cursor.ts';
 import { rowType, type RowType } from '../../../src/keyspace/rows/head.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { encodeRowState } from '../../../src/keyspace/state/row-state.ts';

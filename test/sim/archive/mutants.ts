@@ -78,7 +78,7 @@ export const archiveMutants = {
   },
   joinsWithoutOrigin: {
     why: 'the archiver looks for the first WAL of a new node, which its join has flushed',
-    file: 'modules/topology/own-rows.js',
+    file: 'wiring/topology/own-rows.js',
     find: 'await engine.retention.moveOrigin();',
     replace: '',
     failure: GAP,

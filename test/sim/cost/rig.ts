@@ -1,7 +1,7 @@
 /** Simulated nodes on which costs are counted. Only the network between them takes time, so time counts round trips. */
 
 import { type Connection, sleep } from '../../../src/env/env.ts';
-import { searchModule } from '../../../src/modules/indexes/module.ts';
+import { searchModule } from '../../../src/search/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { encodeCommand, type Word } from '../../support/raw-client.ts';
 import { type BulkForm, decodeReply, Incomplete, RespError, type RespValue } from '../../support/resp-decoder.ts';

@@ -16,7 +16,7 @@ export const HUNT_SETTING: Partial<Setting> = { hasCluster: false, hasLargeSet: 
 export const linkMutants: Readonly<Record<string, LinkMutant>> = {
   noRuns: {
     why: 'entries are merged as if a centre had only one run, so an old cut is subtracted from new additions',
-    file: 'commands/linked/entries.js',
+    file: 'links/crdt/entries.js',
     find: 'if (a.run !== b.run)',
     replace: 'if (false)',
   },
@@ -29,13 +29,13 @@ export const linkMutants: Readonly<Record<string, LinkMutant>> = {
   },
   gracePeriod: {
     why: 'the floor follows the clock instead of the proof, so cuts are removed while a centre still lacks them',
-    file: 'link/floor-core.js',
+    file: 'links/floor-core.js',
     find: 'return withProgress(record, { agreed, floor });',
     replace: 'return withProgress(record, { agreed: promised, floor: Math.max(floor, promised - 4000 * 2048) });',
   },
   noComparison: {
     why: 'a new generation compares nothing, so a new centre stays empty',
-    file: 'link/comparison.js',
+    file: 'links/comparison.js',
     find: 'nextSlot: 0',
     replace: 'nextSlot: SLOT_COUNT',
     setting: { centres: 3, losesCentre: true },

@@ -1,6 +1,6 @@
 /** One run with two or three linked centres: clients write everywhere while faults are injected, and then all must agree. */
 
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { sleep } from '../../../src/env/env.ts';
 import { linkHeaderOf } from '../../../src/keyspace/linked/link-header.ts';
 import { Head, readHead } from '../../../src/keyspace/rows/head.ts';

@@ -11,9 +11,9 @@ export const AGED_COUNTERS: readonly Patch[] = [
   startAt('repl/register/register-attempt.js', 'this.lastSequence =', '2 ** 32 - 30'),
   startAt('repl/register/read-core.js', 'this.lastId =', '2 ** 32 - 5'),
   startAt('cluster/swim-core.js', 'this.lastProbe =', '2 ** 32 - 100'),
-  startAt('run/server-state.js', 'this.lastClientId =', '2 ** 32 - 20'),
+  startAt('dispatch/server-state.js', 'this.lastClientId =', '2 ** 32 - 20'),
   {
-    file: 'keyspace/segments/segment-set.js',
+    file: 'search/index/segments/segment-set.js',
     find: 'this.nextSerial = 1;',
     replace: 'this.nextSerial = 2 ** 32 - 30;',
   },

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChangeRunner } from '../../../src/repl/coordinator/change-runner.ts';
+import { ChangeRunner } from '../../../src/repl/coordinator/handler-runner.ts';
 import { must } from '../../../src/util/assert.ts';
 import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
 import { type Player, PLAYERS, times } from '../../bench/patterns/pattern.ts';

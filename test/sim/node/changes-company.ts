@@ -6,8 +6,8 @@
 
 import { type Change, pageIn } from '../../../src/client/changes.ts';
 import { textOf } from '../../../src/client/replies.ts';
-import { contentsOf, differences, Mirror } from '../../modules/changes/mirror.ts';
-import { randomWrite } from '../../modules/changes/random-writes.ts';
+import { contentsOf, differences, Mirror } from '../../features/change-feed/mirror.ts';
+import { randomWrite } from '../../features/change-feed/random-writes.ts';
 import { Company, MEETING_MS } from './company.ts';
 import { ADMINISTERING, Talker } from './talker.ts';
 

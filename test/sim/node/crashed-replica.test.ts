@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { must } from '../../../src/util/assert.ts';
 import { repairOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';

@@ -1,7 +1,7 @@
-/** KV.DELPREFIX on simulated nodes (src/modules/deletions/). */
+/** KV.DELPREFIX on simulated nodes (src/features/deletions/). */
 
 import assert from 'node:assert/strict';
-import { deletionsModule } from '../../../src/modules/deletions/module.ts';
+import { deletionsModule } from '../../../src/features/deletions/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { engineOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';

@@ -1,7 +1,7 @@
 /** The log of deltas keeps what a replica may need, and no more. */
 
 import assert from 'node:assert/strict';
-import { replicaModule } from '../../../src/modules/replica/module.ts';
+import { replicaModule } from '../../../src/wiring/replica.ts';
 import type { RowCopies } from '../../../src/repl/replica/row-copies.ts';
 import { must } from '../../../src/util/assert.ts';
 import { partsOf } from './inside.ts';

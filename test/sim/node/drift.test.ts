@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { must } from '../../../src/util/assert.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { headKey } from '../../../src/keyspace/rows/row-key.ts';
 import { STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';

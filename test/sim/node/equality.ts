@@ -2,7 +2,7 @@
 
 import { must } from '../../../src/util/assert.ts';
 import type { MemberId } from '../../../src/cluster/member.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import type { Node } from '../../../src/node/node.ts';
 import { ANY_DATABASE } from '../../../src/repl/replica/slot-list.ts';
@@ -12,7 +12,7 @@ import { RowHasher, SLOT_WORDS } from '../../../src/repl/replica/hash-trees.ts';
 import { Head } from '../../../src/keyspace/rows/head.ts';
 import { memberOf, topologyOf, partsOf } from './inside.ts';
 import { Failed } from '../../../src/cluster/rpc.ts';
-import { replicaEndpointModule } from '../../../src/modules/replica-endpoint/module.ts';
+import { replicaEndpointModule } from '../../../src/wiring/replica-endpoint.ts';
 import { repairOf } from './inside-repair.ts';
 import { wrongEntries } from '../../keyspace/order/order-checks.ts';
 import { counterOf } from '../../support/counters.ts';

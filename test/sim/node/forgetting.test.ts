@@ -1,7 +1,7 @@
 /** Who takes itself for one that may have forgotten something: who lost its power unclean, and whose repair has lost records. */
 
 import assert from 'node:assert/strict';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';

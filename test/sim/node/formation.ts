@@ -4,7 +4,7 @@
  */
 
 import { must } from '../../../src/util/assert.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { DiskImage } from '../disk.ts';
 import { keepFormation, keptFormation } from './formation-cache.ts';
 import { argumentsOf, machineName, type Setting } from './setting.ts';

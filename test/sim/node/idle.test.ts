@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { IDLE_MS } from '../../../src/keyspace/versions/hlc.ts';
-import { SAMPLE_INTERVAL_MS } from '../../../src/modules/history/metric-log.ts';
+import { SAMPLE_INTERVAL_MS } from '../../../src/features/history/metric-log.ts';
 import { machineAt, restart } from './restart-steps.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';

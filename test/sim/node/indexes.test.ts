@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { overTicks } from '../../../src/commands/sliced.ts';
-import { searchModule } from '../../../src/modules/indexes/module.ts';
-import { compileSearch } from '../../../src/search/compile.ts';
-import { NO_STATISTICS } from '../../../src/search/search.ts';
+import { searchModule } from '../../../src/search/module.ts';
+import { compileSearch } from '../../../src/search/query/compile.ts';
+import { NO_STATISTICS } from '../../../src/search/query/search.ts';
 import { must } from '../../../src/util/assert.ts';
-import { assertAnswer, assertRecordsAgree, documentsOf } from '../../keyspace/indexes/index-checks.ts';
+import { assertAnswer, assertRecordsAgree, documentsOf } from '../../search/index/index-checks.ts';
 import { Prng } from '../prng.ts';
 import { engineOf, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';

@@ -1,16 +1,16 @@
 /** What the checks see of a node's repairs: its hash trees, comparisons and purges. */
 
 import { must } from '../../../src/util/assert.ts';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
 import type { Machine } from './machine.ts';
 import type { Stage } from './stage.ts';
 import { type ClusterParts, partsOf } from './inside.ts';
 
 import { clusterOf as clusterAt } from './inside.ts';
-import { purgeModule } from '../../../src/modules/purge/module.ts';
-import { recoveryModule } from '../../../src/modules/recovery/module.ts';
-import { repairModule } from '../../../src/modules/repair/module.ts';
+import { purgeModule } from '../../../src/wiring/purge/module.ts';
+import { recoveryModule } from '../../../src/wiring/recovery.ts';
+import { repairModule } from '../../../src/wiring/repair.ts';
 
 export function clusterOf({ node }: Pick<Machine, 'node'>): ClusterParts {
   return must(node && clusterAt(node), 'a node of a cluster');

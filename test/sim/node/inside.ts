@@ -8,14 +8,14 @@ import type { Node } from '../../../src/node/node.ts';
 import { type RowName, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 import { headKey, slotOfHead } from '../../../src/keyspace/rows/row-key.ts';
-import type { DurableValues } from '../../../src/cluster/durable-values.ts';
+import type { DurableValues } from '../../../src/schema/durable-values.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import { versionText } from '../../../src/keyspace/versions/version.ts';
 import type { ClusterBase } from '../../../src/kernel/kernel.ts';
 import type { Module } from '../../../src/kernel/module.ts';
-import { handoffModule } from '../../../src/modules/handoff/module.ts';
-import { replicaModule } from '../../../src/modules/replica/module.ts';
-import { runnerModule } from '../../../src/modules/runner/module.ts';
+import { handoffModule } from '../../../src/wiring/handoff.ts';
+import { replicaModule } from '../../../src/wiring/replica.ts';
+import { runnerModule } from '../../../src/wiring/runner.ts';
 
 /** Returns the parts of a module that the node has. */
 export function partsOf<Parts>(node: Node, module: Module<Parts>): Parts {

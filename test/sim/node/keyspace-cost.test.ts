@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { SlotQuorums } from '../../../src/repl/reads/slot-quorums.ts';
 import { RowCounts } from '../../../src/keyspace/rows/row-counts.ts';
 import { CLIENT_COUNT, CLIENT_LIST, COUNT_SUMS } from '../../../src/repl/replica/client-lists.ts';

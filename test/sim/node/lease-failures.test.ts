@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
-import { leasesModule } from '../../../src/modules/leases/module.ts';
+import { leasesModule } from '../../../src/wiring/leases.ts';
 import { kind } from '../../../src/repl/lease/lease-message.ts';
 import { MAX_PAST } from '../../../src/repl/replica/journal-state.ts';
 import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { isPrompt } from '../../../src/cluster/cluster-view.ts';
-import { repairModule } from '../../../src/modules/repair/module.ts';
+import { repairModule } from '../../../src/wiring/repair.ts';
 import { must } from '../../../src/util/assert.ts';
 import { infoCounter } from '../../support/counters.ts';
 import { differingRows } from './equality.ts';

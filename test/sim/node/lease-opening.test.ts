@@ -9,7 +9,7 @@ import { partsOf, rowOf, transactionsOf } from './inside.ts';
 import { LeaseLoad } from './lease-load.ts';
 import { scenario } from './scenario.ts';
 import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
-import { leasesModule } from '../../../src/modules/leases/module.ts';
+import { leasesModule } from '../../../src/wiring/leases.ts';
 
 const partsAt = ({ stage }: LeaseLoad, node: number) => clusterOf(must(stage.machines[node], 'a machine'));
 

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { CounterSums } from '../../../src/commands/sketches/count-min-merge.ts';
-import { LockedWork } from '../../../src/run/cluster/long-work.ts';
+import { LockedWork } from '../../../src/routing/long-work.ts';
 import { together } from './company.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';

@@ -4,8 +4,8 @@
  */
 
 import { Config } from '../../../src/config/config.ts';
-import { searchModule } from '../../../src/modules/indexes/module.ts';
-import { NO_MACHINE } from '../../../src/run/machine.ts';
+import { searchModule } from '../../../src/search/module.ts';
+import { NO_MACHINE } from '../../../src/dispatch/machine.ts';
 import type { Env, Log, LogFields } from '../../../src/env/env.ts';
 import { assert, must } from '../../../src/util/assert.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
@@ -20,7 +20,7 @@ import { SimThreads } from '../threads.ts';
 import { MachineClock } from './machine-clock.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { ColdCache } from './cold-cache.ts';
-import { withJobs } from '../../../src/util/scheduler.ts';
+import { withJobs } from '../../../src/background/scheduler.ts';
 import type { Module } from '../../../src/kernel/module.ts';
 import { MODULES } from '../../../src/node/modules.ts';
 import { DISK_ERRORS, noteLogError } from '../../support/log-errors.ts';

@@ -4,7 +4,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { runScene as runCentres } from '../link/scene.ts';
 import { drawCombination, drawLinkedCentres, hasDrawn, hasLinkedCentres, nodesOfCombination } from './combination.ts';
 import type { Ingredient } from './combined-mutants.ts';

@@ -42,12 +42,12 @@ function registerPatch(loader: string, data: Patch): void {
 /** Has the product divide its keys into fewer slots. Must be called before anything of `src/` is loaded. The last call counts. */
 export function useSlots(count: number): void {
   const data: Patch = {
-    file: 'cluster/slot.js',
+    file: 'schema/slot.js',
     find: 'const SLOT_COUNT = ',
     replace: `const SLOT_COUNT = ${count}; // `,
     // A query names its buckets in the encoding of slots.
     also: {
-      file: 'run/cluster/search/bucket-layout.js',
+      file: 'routing/scans/bucket-layout.js',
       find: 'const TARGET_BUCKETS = ',
       replace: `const TARGET_BUCKETS = ${Math.min(count, 256)}; // `,
     },

@@ -1,4 +1,4 @@
-/** Directed schedules about chained batches (src/run/cluster/pipeline/chain-node.ts); see schedules.ts. */
+/** Directed schedules about chained batches (src/routing/pipeline/chain-node.ts); see schedules.ts. */
 
 import { must } from '../../../src/util/assert.ts';
 import type { ReplyText } from './operation.ts';

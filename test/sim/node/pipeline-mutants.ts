@@ -7,7 +7,7 @@ const directed = { nodes: 3, swarm: {}, seed: 1 } as const;
 export const pipelineMutants = {
   ignoresPipelineOrder: {
     why: 'a command joins the front of its line, and overtakes those that wait there',
-    file: 'run/cluster/pipeline/line-scheduler.js',
+    file: 'routing/pipeline/line-scheduler.js',
     find: 'earlier.waiting.push(',
     replace: 'earlier.waiting.unshift(',
     ...directed,
@@ -95,7 +95,7 @@ export const pipelineMutants = {
   },
   skipsSecondRead: {
     why: 'a read of several keys that runs alone reads them only once',
-    file: 'run/cluster/several-reads.js',
+    file: 'routing/several-reads.js',
     find: 'if (rows.length < 2)',
     replace: 'if (true)',
     ...directed,
@@ -103,7 +103,7 @@ export const pipelineMutants = {
   },
   repeatsOvertakenChange: {
     why: 'a write of a batch that was not chosen runs again after a later one has been seen',
-    file: 'run/cluster/pipeline/batch-outcome.js',
+    file: 'routing/pipeline/batch-outcome.js',
     find: '!isIntact && at >= fixed',
     replace: '!isIntact',
     ...directed,
@@ -111,7 +111,7 @@ export const pipelineMutants = {
   },
   chainClaimsNothing: {
     why: 'a node of a chain lets others read the keys whose writes it has prepared',
-    file: 'run/cluster/pipeline/chain-part.js',
+    file: 'routing/pipeline/chain-part.js',
     find: 'seize(set, row, writes)',
     replace: 'seize(set, row, false)',
     ...directed,
@@ -127,7 +127,7 @@ export const pipelineMutants = {
   },
   chainIgnoresCut: {
     why: 'a node of a chain stores the writes behind the cut of a later node',
-    file: 'run/cluster/pipeline/chain-part.js',
+    file: 'routing/pipeline/chain-part.js',
     find: 'if (item.position >= cut)',
     replace: 'if (false)',
     ...directed,
@@ -135,7 +135,7 @@ export const pipelineMutants = {
   },
   chainNeverExpires: {
     why: 'a node runs a chain whose commands have already run again',
-    file: 'run/cluster/pipeline/chain-node.js',
+    file: 'routing/pipeline/chain-node.js',
     find: 'coordinator.newestStamp <= expiry',
     replace: 'true',
     ...directed,
@@ -143,7 +143,7 @@ export const pipelineMutants = {
   },
   chainRepeatsWrites: {
     why: 'a chain whose answer is lost is taken to have had no effect',
-    file: 'run/cluster/pipeline/chain-node.js',
+    file: 'routing/pipeline/chain-node.js',
     find: "answer === 'unsent' ?",
     replace: 'true ?',
     ...directed,

@@ -1,4 +1,4 @@
-/** Directed schedules about the order of pipelined commands (src/run/cluster/pipeline/); see schedules.ts. */
+/** Directed schedules about the order of pipelined commands (src/routing/pipeline/); see schedules.ts. */
 
 import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';

@@ -1,11 +1,11 @@
 /** Directed scenarios of indexes and queries, on one node and in a cluster. */
 
 import assert from 'node:assert/strict';
-import { SLOT_COUNT } from '../../../src/cluster/slot.ts';
+import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import { deletedRowState } from '../../../src/keyspace/state/row-state.ts';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
-import { searchModule } from '../../../src/modules/indexes/module.ts';
+import { searchModule } from '../../../src/search/module.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';

@@ -25,7 +25,7 @@ export const recoveryMutants = {
   },
   missesYoungSnapshot: {
     why: 'a node ignores how far the other members saw it write, so a young snapshot votes without acknowledged writes',
-    file: 'modules/rollback/rollback-check.js',
+    file: 'wiring/rollback/rollback-check.js',
     find: 'this.own.lacks(progress)',
     replace: 'false',
     nodes: 3,

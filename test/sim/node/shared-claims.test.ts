@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { batchesModule } from '../../../src/modules/batches/module.ts';
+import { batchesModule } from '../../../src/wiring/batches.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
 import { partsOf, rowOf } from './inside.ts';

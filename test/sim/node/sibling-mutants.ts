@@ -20,7 +20,7 @@ export const siblingMutants = {
   },
   coversUnseenDots: {
     why: 'the context from a pending KV.SET covers all earlier writes of its node',
-    file: 'run/cluster/pending-run.js',
+    file: 'routing/pending-run.js',
     find: '{ vector: context.vector, dots: [dot] }',
     replace: '{ vector: [dot], dots: [] }',
     seed: 1,

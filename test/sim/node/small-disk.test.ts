@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { handoffModule } from '../../../src/modules/handoff/module.ts';
+import { handoffModule } from '../../../src/wiring/handoff.ts';
 import { must } from '../../../src/util/assert.ts';
 import { differingRows, rowsToCopy } from './equality.ts';
 import type { Machine } from './machine.ts';
@@ -11,7 +11,7 @@ import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 import { counterOf, infoCounter } from '../../support/counters.ts';
 import { fillList } from './lease-load.ts';
-import { purgeModule } from '../../../src/modules/purge/module.ts';
+import { purgeModule } from '../../../src/wiring/purge/module.ts';
 import { partsOf } from './inside.ts';
 import { DiskError } from '../../../src/env/env.ts';
 

@@ -1,11 +1,11 @@
 /** Directed schedules (schedules.ts) for values that are uploaded to their replicas in parts. */
 
 import { must } from '../../../src/util/assert.ts';
-import type { ClusterTransactions } from '../../../src/run/cluster/cluster-transactions.ts';
+import type { ClusterTransactions } from '../../../src/routing/cluster-transactions.ts';
 import { clusterOf, partsOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { Stage } from './stage.ts';
-import { replicaModule } from '../../../src/modules/replica/module.ts';
+import { replicaModule } from '../../../src/wiring/replica.ts';
 
 export const KEY = 'large';
 

@@ -1,8 +1,8 @@
 /** A cluster of nodes that have only their bus, gossip and topology. A thousand of them fit into one process. */
 
 import { Bus } from '../../../src/cluster/bus.ts';
-import { OWN_DIGEST } from '../../../src/cluster/capabilities.ts';
-import type { DurableValues } from '../../../src/cluster/durable-values.ts';
+import { OWN_DIGEST } from '../../../src/schema/capabilities.ts';
+import type { DurableValues } from '../../../src/schema/durable-values.ts';
 import { messageType, priority } from '../../../src/cluster/frame.ts';
 import { Membership } from '../../../src/cluster/membership.ts';
 import { encodeSwim, SWIM } from '../../../src/cluster/swim-codec.ts';

@@ -39,14 +39,14 @@ export const transactionMutants = {
   },
   changesUnderLock: {
     why: 'a single change does not look for a lock',
-    file: 'run/cluster/client-command.js',
+    file: 'routing/client-command.js',
     find: 'this.locked = isLockedState(state) ? state : undefined;',
     replace: 'this.locked = undefined;',
     seed: 5,
   },
   servesUnderLock: {
     why: 'a forwarded change does not look for a lock',
-    file: 'run/cluster/forwarded-change.js',
+    file: 'routing/forwarded-change.js',
     find: 'this.locked = isLockedState(state) ? state : undefined;',
     replace: 'this.locked = undefined;',
     seed: 2,
@@ -145,14 +145,14 @@ export const transactionMutants = {
   },
   forgetsForwardedMarks: {
     why: 'the node that coordinates a slot does not look at the marks of WATCH of a transaction that is forwarded to it',
-    file: 'run/cluster/transaction-runner.js',
+    file: 'routing/transaction-runner.js',
     find: 'this.transactHere(standIn, rows,',
     replace: 'this.transactHere(standIn, new Map([...rows.keys()].map(unmarked)),',
     seed: 19,
   },
   runsUncertainHere: {
     why: 'a forwarded transaction whose outcome is unknown is run by the node of the client',
-    file: 'run/cluster/transaction-runner.js',
+    file: 'routing/transaction-runner.js',
     find: 'forwarder.forward(target, row, payload, task, deadlineMs);',
     replace: 'forwarder.forward(target, row, payload, { answered, runHere, failed: runHere }, deadlineMs);',
     seed: 8,
@@ -215,7 +215,7 @@ export const transactionMutants = {
   },
   overtakesPipelined: {
     why: 'a script begins before the one that its client has sent before it has ended',
-    file: 'run/cluster/pipeline/line-scheduler.js',
+    file: 'routing/pipeline/line-scheduler.js',
     find: 'const batch = line.waiting.slice(0, count);',
     replace: 'const batch = line.waiting.slice(0, count).reverse();',
     seed: 8,

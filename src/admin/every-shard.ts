@@ -1,0 +1,119 @@
+/**
+ * Commands about the server that cover all shards of a machine when they arrive at its client port (docs/shards.md). The
+ * shard that has the connection runs the command, has the supervisor run it at the others, and combines the replies. At a
+ * shard port they cover that shard alone, because Redis Cluster clients ask every shard themselves.
+ */
+
+import { Args } from '../commands/args.ts';
+import { CommandError } from '../commands/errors.ts';
+import { ErrorReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
+import type { Client } from '../dispatch/client.ts';
+import type { Dispatcher } from '../dispatch/dispatch.ts';
+import type { MachineShard, ShardReply } from '../dispatch/machine.ts';
+import { isStandIn, standInFor } from '../dispatch/no-connection.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { must } from '../util/assert.ts';
+import { asksForShard } from './info.ts';
+import { sumInfo } from './info-sums.ts';
+import { isReadyCheck } from './sentinel.ts';
+import type { ServerCommand } from './server-command.ts';
+
+interface Rule {
+  /** Whether the command waits for a shard however long that takes, as an order must. */
+  readonly waits: boolean;
+  isLocal?(client: Client, args: Args): boolean;
+  combine(own: Reply, others: readonly ShardReply[], shard: MachineShard): Reply;
+}
+
+const ALL_SUCCEED: Rule = {
+  waits: true,
+  combine(own, others) {
+    const failed = others.find((reply) => reply.kind === 'error');
+    return own instanceof ErrorReply || failed === undefined ? own : new ErrorReply(failed.text);
+  },
+};
+
+/** The old form of CLIENT KILL replies with OK or an error instead of a number. */
+const COUNTED: Rule = {
+  waits: false,
+  combine(own, others) {
+    if (typeof own !== 'number') return others.some(({ kind }) => kind === 'done') ? OK : own;
+    return others.reduce((sum, reply) => sum + (reply.kind === 'number' ? reply.value : 0), own);
+  },
+};
+
+function joining(join: (texts: readonly string[], shard: MachineShard) => string): Rule {
+  return {
+    waits: false,
+    combine(own, others, shard) {
+      if (!(own instanceof VerbatimReply)) return own;
+      const texts = others.flatMap((reply) => (reply.kind === 'text' ? [reply.text] : []));
+      return new VerbatimReply(own.format, join([own.text, ...texts], shard));
+    },
+  };
+}
+
+const RULES: Readonly<Record<string, Rule>> = {
+  info: {
+    ...joining((texts, { supervisorId }) => sumInfo(texts, supervisorId)),
+    // Each new connection of ioredis sends an INFO, and needs no totals.
+    isLocal: (client, args) => asksForShard(args) || isReadyCheck(client),
+  },
+  'client|list': joining((texts) => texts.join('')),
+  'client|kill': COUNTED,
+  'client|unblock': COUNTED,
+  'client|pause': ALL_SUCCEED,
+  'client|unpause': ALL_SUCCEED,
+  'config|resetstat': ALL_SUCCEED,
+  save: ALL_SUCCEED,
+  bgsave: ALL_SUCCEED,
+  bgrewriteaof: ALL_SUCCEED,
+};
+
+/** Returns the rows with which a shard replaces these. */
+export function acrossShards(rows: readonly ServerCommand[], shard: MachineShard, prefix = ''): ServerCommand[] {
+  return rows.map((row) => {
+    const { name, run, subcommands } = row;
+    if (subcommands !== undefined) return { ...row, subcommands: acrossShards(subcommands, shard, `${name}|`) };
+    const rule = RULES[prefix + name];
+    return rule === undefined || run === undefined ? row : { ...row, run: runEverywhere(run, rule, shard) };
+  });
+}
+
+type Handler = NonNullable<ServerCommand['run']>;
+
+function runEverywhere(run: Handler, rule: Rule, shard: MachineShard): Handler {
+  return (view, args, context) => {
+    const { client } = context;
+    if (isStandIn(client) || client.connection.portKind.isShard || rule.isLocal?.(client, args) === true) {
+      return run(view, args, context);
+    }
+    const words = Array.from({ length: args.count }, (_, i) => Uint8Array.from(args.at(i)));
+    const replies = [orError(() => run(view, args, context)), shard.runOnOthers(words, rule.waits)] as const;
+    return Promise.all(replies).then(([own, others]) => rule.combine(own, others, shard));
+  };
+}
+
+/** Runs a command that a client has sent to another shard, which has checked the client's permissions. */
+export async function runForShard(
+  server: Server,
+  { table }: Dispatcher,
+  words: readonly Uint8Array[],
+): Promise<ShardReply> {
+  const args = Args.ofList(words);
+  const run = must(table.resolve(args)?.run, 'every shard has the same commands');
+  const { context } = standInFor(server, { isResp3: false, database: 0 });
+  const reply = await orError(() => run(server.keyspace.newView(), args, context));
+  if (reply instanceof ErrorReply) return { kind: 'error', text: reply.message };
+  if (reply instanceof VerbatimReply) return { kind: 'text', text: reply.text };
+  return typeof reply === 'number' ? { kind: 'number', value: reply } : { kind: 'done' };
+}
+
+async function orError(run: () => Reply | Promise<Reply>): Promise<Reply> {
+  try {
+    return await run();
+  } catch (thrown) {
+    if (thrown instanceof CommandError) return new ErrorReply(thrown.message);
+    throw thrown;
+  }
+}

@@ -1,0 +1,152 @@
+/** INFO: the state of the server, in sections. */
+
+import type { View } from '../keyspace/rows/view.ts';
+import type { Args } from '../commands/args.ts';
+import { isAtSentinelPort, isReadyCheck, sentinelFields } from './sentinel.ts';
+import type { ServerCommand, ServerContext } from './server-command.ts';
+import type { Client } from '../dispatch/client.ts';
+import { coverageOf } from '../dispatch/cluster/shard.ts';
+import { slotCountsOf } from './slot-counts.ts';
+import { type InfoFields, infoText } from './info-format.ts';
+import {
+  clientFields,
+  commandStatFields,
+  cpuFields,
+  coordinationFields,
+  engineFields,
+  errorStatFields,
+  keyspaceFields,
+  kvorumFields,
+  latencyStatFields,
+  memoryFields,
+  persistenceFields,
+  replicationFields,
+  serverFields,
+  statFields,
+} from './info-sections.ts';
+import { type Reply, VerbatimReply } from '../commands/reply.ts';
+import { plainRow } from './server-row.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { moduleFields } from './modules.ts';
+import { isEmulatedFor } from '../dispatch/emulation.ts';
+
+interface Section {
+  readonly title: string;
+  /** Whether it is shown when no section is named. */
+  readonly isDefault: boolean;
+  fields(server: Server, client?: Client): InfoFields;
+}
+
+/**
+ * Some clients (redis-py's cluster client, redis-cli --cluster) check this field before they use CLUSTER SLOTS and
+ * the like. `redis_mode` still says standalone: clients that see `cluster` there forbid SELECT and commands on
+ * several slots, which any node here supports.
+ */
+function clusterFields(server: Server, client?: Client): InfoFields {
+  if (client !== undefined && isEmulatedFor(client, server.config)) return [['cluster_enabled', 0]];
+  const { cluster } = server;
+  const enabled = ['cluster_enabled', Number(cluster !== undefined)] as const;
+  if (cluster?.topology === undefined) return [enabled];
+  const { shortOfReplicas } = slotCountsOf(cluster, cluster.topology);
+  return [
+    enabled,
+    ['cluster_slots_short_of_replicas', shortOfReplicas],
+    ['cluster_bus_exposure', server.busExposure()],
+  ];
+}
+
+function keyspaceFor(server: Server, client?: Client): InfoFields {
+  return keyspaceFields(server, client === undefined ? undefined : coverageOf(client, server.cluster));
+}
+
+/** By the names that INFO takes, in the order in which they are shown. */
+const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
+  ['server', { title: 'Server', isDefault: true, fields: serverFields }],
+  ['clients', { title: 'Clients', isDefault: true, fields: clientFields }],
+  ['memory', { title: 'Memory', isDefault: true, fields: memoryFields }],
+  ['persistence', { title: 'Persistence', isDefault: true, fields: persistenceFields }],
+  ['stats', { title: 'Stats', isDefault: true, fields: statFields }],
+  ['replication', { title: 'Replication', isDefault: true, fields: replicationFields }],
+  ['cpu', { title: 'CPU', isDefault: true, fields: cpuFields }],
+  ['modules', { title: 'Modules', isDefault: true, fields: moduleFields }],
+  ['commandstats', { title: 'Commandstats', isDefault: false, fields: commandStatFields }],
+  ['errorstats', { title: 'Errorstats', isDefault: true, fields: errorStatFields }],
+  ['latencystats', { title: 'Latencystats', isDefault: false, fields: latencyStatFields }],
+  ['cluster', { title: 'Cluster', isDefault: true, fields: clusterFields }],
+  ['keyspace', { title: 'Keyspace', isDefault: true, fields: keyspaceFor }],
+  ['kvorum', { title: 'Kvorum', isDefault: true, fields: kvorumFields }],
+  ['coordination', { title: 'Coordination', isDefault: true, fields: coordinationFields }],
+  ['engine', { title: 'Engine', isDefault: true, fields: engineFields }],
+]);
+
+/** The built-in sections, and then one for each module that has fields. */
+function sectionsOf(server: Server): ReadonlyMap<string, Section> {
+  const ofModules = (server.modules?.sections ?? []).map(({ name, fields }): [string, Section] => [
+    name,
+    { title: name.charAt(0).toUpperCase() + name.slice(1), isDefault: true, fields },
+  ]);
+  return new Map([...SECTIONS, ...ofModules]);
+}
+
+/** Names of the requested sections. */
+function wanted(args: Args, sections = SECTIONS): ReadonlySet<string> {
+  const words = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1).toLowerCase());
+  const names = new Set<string>();
+  for (const word of words.length === 0 ? ['default'] : words) {
+    if (word === 'all' || word === 'everything' || word === 'default') names.add('sentinel');
+    if (word === 'all' || word === 'everything') for (const name of sections.keys()) names.add(name);
+    else if (word === 'default') {
+      for (const [name, section] of sections) if (section.isDefault) names.add(name);
+    } else names.add(word);
+  }
+  return names;
+}
+
+/** Whether the section `shard` is named. INFO then describes the node that replies, at whichever port it is asked. */
+export function asksForShard(args: Args): boolean {
+  return wanted(args).has('shard');
+}
+
+/** The reply of INFO to these arguments. */
+export function infoOf(server: Server, args: Args, client?: Client): string {
+  const sections = sectionsOf(server);
+  const names = wanted(args, sections);
+  const texts = [...sections]
+    .filter(([name]) => names.has(name))
+    .map(([, section]) => infoText(section.title, section.fields(server, names.has('shard') ? undefined : client)));
+  const { shard } = server.machine;
+  if (names.has('shard') && shard !== undefined) {
+    texts.push(
+      infoText('Shard', [
+        ['shard_index', shard.index],
+        ['shard_count', shard.count],
+      ]),
+    );
+  }
+  if (names.has('sentinel') && isAtSentinelPort(server, client)) {
+    texts.push(infoText('Sentinel', sentinelFields(server, client)));
+  }
+  return texts.join('\r\n');
+}
+
+function info(_view: View, args: Args, { client, server }: ServerContext): Reply {
+  const text = infoOf(server, args, client);
+  if (args.count > 1) return new VerbatimReply('txt', text);
+  const omitsRole = isReadyCheck(client);
+  client.cluster.infoAt = client.commandsRun;
+  return new VerbatimReply('txt', omitsRole ? text.replace('\nrole:master\r', '') : text);
+}
+
+export const infoCommands: readonly ServerCommand[] = [
+  plainRow('server', {
+    name: 'info',
+    arity: -1,
+    syntax: '[section]...',
+    tips: ['nondeterministic_output', 'request_policy:all_shards', 'response_policy:special'],
+    flags: ['loading', 'stale'],
+    categories: ['dangerous'],
+    since: '1.0.0',
+    summary: 'Returns information and statistics about the server.',
+    run: info,
+  }),
+];

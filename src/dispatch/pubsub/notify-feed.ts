@@ -1,0 +1,229 @@
+/**
+ * Keyspace notifications: events of commands are kept until the changes are committed, then published to subscribers
+ * of this node.
+ *
+ * ```
+ * __keyspace@0__:key    the name of the event        flag K
+ * __keyevent@0__:event  the key                      flag E
+ * ```
+ *
+ * As in Redis Cluster, a node publishes the events of the changes that it coordinates, to its own subscribers: to get
+ * all events of a cluster one subscribes at every node. An event is published at most once, and not at all if its
+ * node ends between commit and publication.
+ *
+ * Invariant: while events are disabled or have no subscribers, this costs one check.
+ */
+
+import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
+import { databaseOfHead, keyOfHead } from '../../keyspace/rows/row-key.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import type { Args } from '../../commands/args.ts';
+import type { AnyCommand } from '../client.ts';
+import { addNotes, eventClass, eventMask, type KeyNote, type Note, type Publication } from './notify-events.ts';
+import type { TouchedRow } from '../../commands/events.ts';
+import type { ScriptTrace } from '../scripts/script-trace.ts';
+import type { PubSubFeed } from './pubsub-feed.ts';
+import { topicKind } from './pubsub-topics.ts';
+import { Emitter } from '../../util/emitter.ts';
+
+/** A row before one of the commands of an EXEC. */
+interface RowBefore {
+  readonly isDirty: boolean;
+  readonly isLive: boolean;
+  readonly expiresAtMs: number;
+  /** What was staged in its elements, and how many ranges were deleted. */
+  readonly staged: number;
+  readonly dropped: number;
+}
+
+const NONE: readonly never[] = [];
+
+export class NotifyFeed {
+  /** Set while a command runs whose events another node will publish. */
+  isForOthers = false;
+  private mask = 0;
+  private readonly pubsub: PubSubFeed;
+  private readonly traced: (trace: ScriptTrace) => void;
+  /** Events of commands that have run but are not committed yet. */
+  private notes: Note[] = [];
+
+  /** Passes each event on to other nodes (wiring/machine-events.ts). */
+  readonly relay = new Emitter<[channel: Uint8Array, message: Uint8Array]>();
+
+  /** `traced`: a script has ended, and its changes are committed. */
+  constructor(options: { pubsub: PubSubFeed; traced(trace: ScriptTrace): void }) {
+    this.pubsub = options.pubsub;
+    this.traced = (trace) => options.traced(trace);
+  }
+
+  /** `letters`: `notify-keyspace-events`. */
+  setEvents(letters: string): void {
+    this.mask = eventMask(letters);
+  }
+
+  /** Whether anybody asks for events. */
+  get isOn(): boolean {
+    return this.mask !== 0;
+  }
+
+  /** Whether anybody asks for other events than those of expired and evicted keys. */
+  get isOnForCommands(): boolean {
+    return (this.mask & ~(eventClass.K | eventClass.E | eventClass.x | eventClass.e)) !== 0;
+  }
+
+  /** Whether anybody asks for events and listens. */
+  get isActive(): boolean {
+    if (this.mask === 0) return false;
+    if (this.relay.isHeard || this.isForOthers) return true;
+    const { topics } = this.pubsub;
+    return topics.count(topicKind.CHANNEL) > 0 || topics.count(topicKind.PATTERN) > 0;
+  }
+
+  /** Keeps a message, or what a script runs, until the present commit. */
+  keep(note: Publication | ScriptTrace): void {
+    this.notes.push(note);
+  }
+
+  /** Drops what was kept: the command runs again from the start. */
+  clear(): void {
+    if (this.notes.length > 0) this.notes = [];
+  }
+
+  /** To be called before each of several commands that share a view. */
+  mark(view: View): ReadonlyMap<Row, RowBefore> {
+    const before = new Map<Row, RowBefore>();
+    for (let i = 0; i < view.rowCount; i++) {
+      const row = view.rows[i] as Row;
+      const { staged = NONE, dropped = NONE } = row.elements ?? {};
+      before.set(row, {
+        isDirty: row.dirty,
+        isLive: row.live,
+        expiresAtMs: row.expiresAtMs,
+        staged: staged.length,
+        dropped: dropped.length,
+      });
+      row.dirty = false;
+    }
+    return before;
+  }
+
+  /** To be called after a command has run over its view, before the commit. `before`: the result of `mark`. */
+  collect(view: View, command: AnyCommand, args: Args, before?: ReadonlyMap<Row, RowBefore>): void {
+    const touched: TouchedRow[] = [];
+    const isComposed = command.runs !== undefined;
+    for (let i = 0; i < view.rowCount; i++) {
+      const row = view.rows[i] as Row;
+      const known = before?.get(row);
+      const isPast = isPastBefore(row, view.expiryMs);
+      const wasLive = known?.isLive ?? (row.counted && !isPast);
+      if (row.dirty && !isComposed) {
+        const wasExpired = row.counted && isPast && !row.isExpiryNoted;
+        const { staged = NONE, dropped = NONE } = row.elements ?? {};
+        touched.push({
+          row,
+          database: logicalOf(view, row),
+          wasLive,
+          hadDeadline: wasLive && (known?.expiresAtMs ?? row.before.expiresAtMs) !== 0,
+          wasExpired,
+          hasLostFields: row.hasLostFields,
+          changes: known === undefined ? staged : staged.slice(known.staged),
+          hasDropped: dropped.length > (known?.dropped ?? 0),
+        });
+        row.isExpiryNoted = true;
+        row.hasLostFields = false;
+      }
+      if (known?.isDirty === true) row.dirty = true;
+      if (!wasLive && !isComposed) this.collectMiss(view, command, row);
+    }
+    if (touched.length > 0) addNotes(this.notes, command, args, touched, view.expiryMs);
+  }
+
+  /** Puts back what was collected before the command was paused. */
+  restore(notes: readonly Note[]): void {
+    this.notes = [...notes];
+  }
+
+  /** Returns what was collected, and forgets it. */
+  take(): readonly Note[] {
+    const { notes } = this;
+    if (notes.length > 0) this.notes = [];
+    return notes;
+  }
+
+  /** What was collected is committed: publishes it. */
+  committed(): void {
+    if (this.notes.length > 0) this.publish(this.take());
+  }
+
+  publish(notes: readonly Note[]): void {
+    for (const note of notes) {
+      if ('channel' in note) this.pubsub.publish(note.kind, note.channel, note.message);
+      else if ('calls' in note) this.traced(note);
+      else this.tell(note);
+    }
+  }
+
+  /** A row was past its deadline and has been deleted. `head`: its physical key. */
+  expiredRow(keyspace: Keyspace, head: Uint8Array): void {
+    if (!this.isActive) return;
+    const database = keyspace.logicalDatabase(databaseOfHead(head));
+    this.tell({ letter: 'x', event: 'expired', key: keyOfHead(head), database });
+  }
+
+  evictedRow(keyspace: Keyspace, head: Uint8Array): void {
+    if (!this.isActive) return;
+    const database = keyspace.logicalDatabase(databaseOfHead(head));
+    this.tell({ letter: 'e', event: 'evicted', key: keyOfHead(head), database });
+  }
+
+  /** Fields of a hash were past their deadline and have been deleted; `isGone`: the hash has none left. */
+  expiredFields(keyspace: Keyspace, head: Uint8Array, isGone: boolean): void {
+    if (!this.isActive) return;
+    const about = { key: keyOfHead(head), database: keyspace.logicalDatabase(databaseOfHead(head)) };
+    this.tell({ letter: 'h', event: 'hexpired', ...about });
+    if (isGone) this.tell({ letter: 'g', event: 'del', ...about });
+  }
+
+  private collectMiss(view: View, command: AnyCommand, row: Row): void {
+    if ((this.mask & eventClass.m) === 0) return;
+    if (!(command.tellsMisses ?? command.access === 'read')) return;
+    const key = keyOfHead(row.head.subarray(0, row.headLength));
+    this.notes.push({ letter: 'm', event: 'keymiss', key, database: logicalOf(view, row) });
+  }
+
+  private tell({ letter, event, key, database }: KeyNote): void {
+    const { mask } = this;
+    if ((mask & eventClass[letter]) === 0) return;
+    const name = Buffer.from(event);
+    if ((mask & eventClass.K) !== 0) {
+      this.deliver(Buffer.concat([Buffer.from(`__keyspace@${database}__:`), key]), name);
+    }
+    if ((mask & eventClass.E) !== 0) {
+      this.deliver(Buffer.from(`__keyevent@${database}__:${event}`), key);
+    }
+  }
+
+  private deliver(channel: Uint8Array, message: Uint8Array): void {
+    this.pubsub.deliver(topicKind.CHANNEL, channel, message);
+    this.relay.emit(channel, message);
+  }
+}
+
+/** The event of a row that a command has found past its deadline, and that is deleted although the command did not change it. */
+export function expiredNote(view: View, row: Row): KeyNote {
+  const key = keyOfHead(row.head.subarray(0, row.headLength));
+  return { letter: 'x', event: 'expired', key, database: logicalOf(view, row) };
+}
+
+/** Whether the row was past its deadline before this view. */
+function isPastBefore({ before }: Row, nowMs: number): boolean {
+  return before.expiresAtMs !== 0 && before.expiresAtMs <= nowMs;
+}
+
+/** The logical database of a row. */
+function logicalOf(view: View, row: Row): number {
+  const physical = databaseOfHead(row.head);
+  if (view.physicalDatabase(view.database) === physical) return view.database;
+  return view.keyspace.logicalDatabase(physical);
+}

@@ -1,0 +1,155 @@
+/**
+ * The subscriber's side of pub/sub in a cluster: it keeps this node's interest (pubsub-interest.ts) up to date at the
+ * nodes that *follow* it because they publish (pubsub-routes.ts).
+ *
+ * Invariants:
+ * - A subscription is confirmed only after every follower has taken it, or has failed to within the timeout of `ask`.
+ *   So a message that a reachable node publishes after the confirmation is delivered.
+ * - A follower that may have missed a change gets no further ones. It is told to drop its copy, until it confirms that.
+ */
+
+import { ByteWriter } from '../../util/byte-cursor.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
+import type { Timer, Timers } from '../../env/env.ts';
+import { EMPTY } from '../../util/bytes.ts';
+import { interestStep, writeChange, writeEverything, type InterestChanges } from './pubsub-interest.ts';
+import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
+
+/** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
+const MAX_CHANNELS = 65_536;
+export const MAX_PATTERNS = 1_024;
+
+/** How often a follower with an outdated copy is told so. */
+const RETRY_MS = 100;
+
+export interface FollowersDeps {
+  readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
+  readonly topics: Pick<Topics<Subscriber>, 'count' | 'names'>;
+  isHealthy(member: NodeName): boolean;
+  /**
+   * Connects to the members that this process has not met yet, since they may still follow the previous one. Returns a
+   * promise for each.
+   */
+  meetAll(): Promise<unknown>[];
+  /** Sends an INTEREST request. Resolves to whether the member goes on following, or to undefined if the request fails. */
+  ask(member: NodeName, changes: InterestChanges): Promise<boolean | undefined>;
+}
+
+interface Follower {
+  readonly serial: number;
+  /** `open`: it sends every message, and needs no changes. `outdated`: it may have missed a change. */
+  state: 'current' | 'open' | 'outdated';
+  /** The number of unanswered requests to it. */
+  asked: number;
+}
+
+export class PubSubFollowers {
+  private readonly deps: FollowersDeps;
+  private readonly followers = new Map<NodeName, Follower>();
+  /** The changes that have not been sent yet. */
+  private changes: ByteWriter | undefined = undefined;
+  private readonly unanswered = new Set<Promise<unknown>>();
+  private retry: Timer | undefined = undefined;
+  private hasAnnounced = false;
+
+  constructor(deps: FollowersDeps) {
+    this.deps = deps;
+  }
+
+  /** Handles a request to follow, and sends the whole interest. */
+  add(member: NodeName, serial: number): void {
+    const { topics } = this.deps;
+    this.flush();
+    const follower: Follower = { serial, state: this.isAbove(1) ? 'open' : 'current', asked: 0 };
+    this.followers.set(member, follower);
+    const writer = new ByteWriter();
+    if (follower.state === 'open') writeEverything(writer);
+    else {
+      for (const kind of Object.values(topicKind)) {
+        for (const name of topics.names(kind)) writeChange(writer, kind, name, true);
+      }
+    }
+    this.send(member, follower, writer.written());
+  }
+
+  /** Drops a follower that is no longer a member. */
+  forget(member: NodeName): void {
+    this.followers.delete(member);
+  }
+
+  /** Called when a topic gets its first subscriber at this node, or loses its last. */
+  changed(kind: TopicKind, name: Uint8Array, isAdded: boolean): void {
+    if (this.followers.size === 0) return;
+    if (this.changes === undefined) this.deps.timers.atTickEnd(() => this.flush());
+    writeChange((this.changes ??= new ByteWriter()), kind, name, isAdded);
+  }
+
+  /** Resolves when the followers know all subscriptions so far. Returns undefined if they do already. */
+  announce(): Promise<unknown> | undefined {
+    if (!this.hasAnnounced) for (const met of this.deps.meetAll()) this.confirmAfter(met);
+    this.hasAnnounced = true;
+    this.flush();
+    this.cancelOutdated();
+    return this.unanswered.size === 0 ? undefined : Promise.all(this.unanswered);
+  }
+
+  close(): void {
+    this.followers.clear();
+    this.retry?.cancel();
+  }
+
+  /** Whether this node has more topics than this fraction of the limits. */
+  private isAbove(fraction: number): boolean {
+    const { topics } = this.deps;
+    const channels = topics.count(topicKind.CHANNEL) + topics.count(topicKind.SHARD);
+    return channels > fraction * MAX_CHANNELS || topics.count(topicKind.PATTERN) > fraction * MAX_PATTERNS;
+  }
+
+  private flush(): void {
+    const { changes } = this;
+    if (changes === undefined) return;
+    this.changes = undefined;
+    const isOpen = this.isAbove(1);
+    if (isOpen) writeEverything(changes.clear());
+    for (const [member, follower] of this.followers) {
+      if (follower.state === 'open' && !this.isAbove(1 / 2)) this.outdate(follower);
+      if (follower.state !== 'current') continue;
+      if (isOpen) follower.state = 'open';
+      this.send(member, follower, changes.written());
+    }
+  }
+
+  private outdate(follower: Follower): void {
+    follower.state = 'outdated';
+    this.retry ??= this.deps.timers.after(RETRY_MS, () => {
+      this.retry = undefined;
+      this.cancelOutdated();
+    });
+  }
+
+  private cancelOutdated(): void {
+    for (const [member, follower] of this.followers) {
+      if (follower.state !== 'outdated') continue;
+      if (follower.asked === 0 && this.deps.isHealthy(member)) this.send(member, follower, EMPTY);
+      else this.outdate(follower);
+    }
+  }
+
+  /** Sends changes, or a cancellation if the follower is outdated. */
+  private send(member: NodeName, follower: Follower, changes: Uint8Array): void {
+    const step = follower.state === 'outdated' ? interestStep.CANCEL : interestStep.CHANGES;
+    follower.asked++;
+    const answered = this.deps.ask(member, { step, serial: follower.serial, changes }).then((goesOn) => {
+      follower.asked--;
+      if (this.followers.get(member) !== follower) return;
+      if (goesOn === undefined) this.outdate(follower);
+      else if (!goesOn) this.followers.delete(member);
+    });
+    this.confirmAfter(answered);
+  }
+
+  private confirmAfter(answered: Promise<unknown>): void {
+    this.unanswered.add(answered);
+    void answered.then(() => this.unanswered.delete(answered));
+  }
+}

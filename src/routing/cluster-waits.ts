@@ -1,0 +1,486 @@
+/**
+ * Clients that wait for rows shared with other nodes.
+ *
+ * ```
+ * start ─▶ wait in the table ─▶ subscribe to changes at the replicas ─▶ try each row, from left to right
+ * notified that a row now has the awaited type ─▶ the first waiter of the row tries it, then the next ─▶ reply
+ * a notice may have been lost ─▶ the row is polled: its type is read; if it fits, the same
+ * ```
+ *
+ * A try is the command on this row alone, as a change at the row's coordinator: so an element is taken only once, and
+ * pushers are not disturbed (a read that found their write half done would have to complete it). Guarantees:
+ * - No wake-up is lost: a row is polled whenever it may have changed without a notice (repl/feeds/row-watch.ts), and
+ *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
+ * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes. A new command
+ *   first tries its rows out of turn, like one that does not block.
+ * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
+ *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
+ *   between or, which is logged, if the outcome of the second change is uncertain.
+ * - XREAD counts as blocked only once `$` has been replaced by an id (starting-points.ts). When its time is up it looks once more,
+ *   so it does not miss an entry whose notice was lost or late.
+ * - A loss of the majority ends no wait, unless it leaves the outcome of a try uncertain.
+ * - A stopping node starts no try, and finishes those that it has begun.
+ * - If the time is up while a row is being tried, the client waits for the outcome, at most the request timeout.
+ *
+ * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
+ */
+
+import { monotonicMs, sleep, type Timer } from '../env/env.ts';
+import { rowType, type RowType, traitsOf } from '../keyspace/rows/head.ts';
+import type { RowName } from '../keyspace/rows/row-name.ts';
+import type { RowWatch } from '../repl/feeds/row-watch.ts';
+import { MAX_ROWS } from '../repl/transactions/transaction.ts';
+import { Args } from '../commands/args.ts';
+import { type BlockedClients, isNothing, type SharedWaits, Waiter } from '../dispatch/blocking/blocked-clients.ts';
+import type { AnyCommand, Client } from '../dispatch/client.ts';
+import type { ClusterRunner } from './cluster-runner.ts';
+import type { Blocking } from '../commands/command.ts';
+import { NO_SUCH_KEY, WRONG_TYPE } from '../commands/errors.ts';
+import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
+import { typeName } from '../commands/key-row.ts';
+import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
+import { keyIndexes } from '../commands/table.ts';
+import { rowNameOf } from '../keyspace/rows/row-namer.ts';
+import type { Beyond } from '../dispatch/cluster/cluster-levels.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { queuedKeys } from '../dispatch/transaction.ts';
+import { StartingPoints } from '../dispatch/blocking/starting-points.ts';
+
+/** How often to look for rows that are due to be polled, while there are any. */
+const LOOK_MS = 100;
+
+/** When a row is polled again after an error, or if time alone may make an element ready. */
+const POLL_AGAIN_MS = 500;
+
+/**
+ * The tries of a command follow one another, and each is a replicated write. So the types of keys that are probably
+ * missing are read first, KEYS_AT_ONCE in parallel, and only existing keys are tried. With more than FEW_KEYS keys,
+ * all are read first.
+ */
+const FEW_KEYS = 32;
+const KEYS_AT_ONCE = 500;
+
+/** Rows polled after one such look; the others wait for the next. */
+const MAX_POLLS = 1_000;
+
+/** How often, and at which interval, putting an element back is tried. */
+const UNDO_TRIES = 20;
+const UNDO_WAIT_MS = 500;
+
+/**
+ * How long a stopping node goes on serving after it has handed out its last element. Workers such as those of Celery and
+ * RQ record a job with further commands, and lose it if those fail.
+ */
+const FOLLOW_UP_MS = 1_000;
+
+interface BlockingCommand {
+  readonly client: Client;
+  readonly command: AnyCommand;
+  /** A copy. */
+  readonly args: Args;
+  readonly beyond: Beyond;
+  readonly type?: RowType | undefined;
+}
+
+export class ClusterWaits implements SharedWaits {
+  readonly starting = new Set<Waiter>();
+  private readonly server: Server;
+  private readonly blocked: BlockedClients;
+  private readonly rows: ClusterRunner;
+  private readonly watch: RowWatch;
+  /** When each row is to be polled, on the monotonic clock. */
+  private readonly polls = new Map<RowName, number>();
+  /** Rows to be tried because their poll is due. */
+  private readonly polled = new Set<RowName>();
+  private readonly startingPoints = new StartingPoints();
+  /** The tries, and the writes that put an element back. */
+  private readonly underWay = new Set<Promise<unknown>>();
+  private isFinishing = false;
+  private handedOutMs = Number.NEGATIVE_INFINITY;
+  private timer: Timer | undefined = undefined;
+
+  constructor(options: { server: Server; rows: ClusterRunner; watch: RowWatch }) {
+    this.server = options.server;
+    this.blocked = options.server.blocked;
+    this.rows = options.rows;
+    this.watch = options.watch;
+  }
+
+  get isShared(): boolean {
+    return this.rows.isShared;
+  }
+
+  start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined {
+    // Before this node has joined its cluster every command is refused.
+    if (!this.isShared) return undefined;
+    const timeoutMs = this.timeoutOf(command, args);
+    if (timeoutMs === undefined || this.rows.levelError(client, command, args) !== undefined) return undefined;
+    const keyCount = (command.blocks?.rows?.(args) ?? keyIndexes(command, args)).length;
+    if (keyCount > MAX_ROWS) return Promise.resolve(new ErrorReply(TOO_MANY_KEYS));
+    const isMistaken = !isNothing(this.rows.onNoRows(client, command, args));
+    const needsRow = command.blocks?.gone !== undefined && command.blocks.awaitsCreation !== true;
+    if (isMistaken && !needsRow) return undefined;
+    const blocking = { client, command, args: args.copy(), beyond: this.rows.levels.beyondOf(client) };
+    return command.blocks?.waitWordsInCluster === undefined
+      ? this.wait(blocking, timeoutMs)
+      : this.read(blocking, timeoutMs);
+  }
+
+  holdsBack(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined {
+    if (this.startingPoints.isEmpty || command.access === 'read' || command.access === 'none') return undefined;
+    const database = this.server.keyspace.physicalDatabase(client.database);
+    const keys = queuedKeys(client, command, args);
+    return this.startingPoints.whenRead(keys.map((key) => rowNameOf(database, key, 0, key.length)));
+  }
+
+  /** Waits for what is added from now on. */
+  private async read(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
+    const { client, command } = blocking;
+    const blocks = command.blocks as Required<Blocking>;
+    const rows = keyIndexes(command, blocking.args).map((i) => this.rows.rowAt(client.database, blocking.args, i));
+    const { clock, timers } = this.server.env;
+    const untilMs = monotonicMs(clock) + timeoutMs;
+    let failure: Reply | undefined;
+    const ask = async (words: Args): Promise<Reply> => {
+      const reply = await this.rows.runUncounted(client, words);
+      if (reply instanceof ErrorReply && reply.message !== WRONG_TYPE && reply.message !== NO_SUCH_KEY) failure = reply;
+      return reply;
+    };
+    const reading = command.blocks?.awaitsCreation && ask(Args.of('type', blocking.args.at(1)));
+    const [args, type] = await this.startingPoints.during(
+      rows,
+      Promise.all([blocks.waitWordsInCluster(blocking.args, ask), reading]),
+    );
+    if (isOutage(failure)) {
+      client.connection.park();
+      await sleep(timers, LOOK_MS);
+      const leftMs = untilMs - monotonicMs(clock);
+      return leftMs > 0 && client.connection.isOpen ? this.read(blocking, leftMs) : NULL_ARRAY;
+    }
+    if (failure !== undefined || !client.connection.isOpen) return failure ?? NULL_ARRAY;
+    const reply = await this.wait({ ...blocking, args, type: typeIn(type) }, timeoutMs);
+    if (!isNothing(reply) || !client.connection.isOpen) return reply;
+    const places = keyIndexes(command, args);
+    for (let from = 0; from < places.length; from += KEYS_AT_ONCE) {
+      const looks = places
+        .slice(from, from + KEYS_AT_ONCE)
+        .map((at) => this.rows.runUncounted(client, blocks.only(args, at)));
+      const found = (await Promise.all(looks)).find((each) => !isNothing(each));
+      if (found !== undefined) return found instanceof ErrorReply ? reply : found;
+    }
+    return reply;
+  }
+
+  private wait(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
+    return new Promise((answer) => {
+      const waiter = new Waiter({ ...blocking, answer });
+      waiter.isTrying = true;
+      this.blocked.add(waiter, timeoutMs);
+      const rows = this.blocked.namesOf(waiter);
+      this.watch.add(rows);
+      this.starting.add(waiter);
+      void this.tracked(this.firstPass(waiter, rows)).finally(() => {
+        this.starting.delete(waiter);
+        this.rest(waiter);
+      });
+    });
+  }
+
+  serve(row: RowName): void {
+    const { table } = this.blocked;
+    if (this.isFinishing) return;
+    if (!this.polled.has(row) && this.leaveToTries(row)) return;
+    table.hold(row);
+    const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
+    void this.tracked(serving).finally(() => {
+      table.release(row);
+      this.blocked.serve();
+    });
+  }
+
+  /** If all waiters of the row are in a try, as on a busy queue, each looks at the row again after that. */
+  private leaveToTries(row: RowName): boolean {
+    const { table } = this.blocked;
+    for (const waiter of table.waitersOf(row)) if (!waiter.isTrying) return false;
+    for (const waiter of table.waitersOf(row)) waiter.missed.push(row);
+    return true;
+  }
+
+  joined(): void {
+    this.watch.moved();
+    this.watch.add(this.blocked.table.rows());
+  }
+
+  askAgain(): void {
+    this.watch.renew();
+  }
+
+  heard(row: RowName, type: RowType): void {
+    if (type !== rowType.DELETED) this.noteQuiet(row, false);
+    const { table } = this.blocked;
+    // The row may be gone again before it is read.
+    if (traitsOf(type).isLog === true) for (const waiter of table.waitersOf(row)) waiter.notice(type);
+    for (const { blocks } of table.waitersOf(row)) {
+      if (blocks.type !== type && blocks.gone === undefined) continue;
+      // A waiter that must be told that its row is gone needs a read, since the notice may be outdated.
+      if (blocks.type === type) this.polled.delete(row);
+      else this.polled.add(row);
+      this.blocked.changed(row);
+      return;
+    }
+  }
+
+  poll(row: RowName, delayMs = 0): void {
+    if (!this.blocked.table.has(row)) return;
+    this.polls.set(row, Math.min(this.polls.get(row) ?? Infinity, monotonicMs(this.server.env.clock) + delayMs));
+    this.lookSoon();
+  }
+
+  /** Resolves when every element that has been taken is back in its row, or its client has had time to record it. */
+  async finish(): Promise<void> {
+    this.isFinishing = true;
+    while (this.underWay.size > 0) await Promise.allSettled(this.underWay);
+    const { clock, timers } = this.server.env;
+    const leftMs = this.handedOutMs + FOLLOW_UP_MS - monotonicMs(clock);
+    if (leftMs > 0) await sleep(timers, leftMs);
+  }
+
+  private tracked<T>(work: Promise<T>): Promise<T> {
+    this.underWay.add(work);
+    return work.finally(() => this.underWay.delete(work));
+  }
+
+  close(): void {
+    this.watch.close();
+    this.polls.clear();
+    this.timer?.cancel();
+    this.timer = undefined;
+  }
+
+  private timeoutOf(command: AnyCommand, args: Args): number | undefined {
+    try {
+      return command.blocks?.timeoutMs(args);
+    } catch {
+      // The command itself reports the error in its arguments.
+      return undefined;
+    }
+  }
+
+  private async firstPass(waiter: Waiter, rows: readonly RowName[]): Promise<void> {
+    const { blocks, places } = waiter;
+    const readFirst = async (row: RowName, at: number): Promise<Reply | undefined> => {
+      const isLikelyMissing = places.length > FEW_KEYS || this.watch.get(row)?.isQuiet === true;
+      return isLikelyMissing && blocks.gone === undefined && this.rows.hasMajority(row)
+        ? await this.readType(waiter, at)
+        : undefined;
+    };
+    for (let from = 0; from < places.length && this.isWaiting(waiter); from += KEYS_AT_ONCE) {
+      const some = places.slice(from, from + KEYS_AT_ONCE);
+      const types = await Promise.all(some.map((at, i) => readFirst(rows[from + i] as RowName, at)));
+      for (const [i, at] of some.entries()) {
+        const type = types[i];
+        const row = rows[from + i] as RowName;
+        if (isOutage(type) || !this.rows.hasMajority(row)) this.poll(row);
+        else if (type instanceof ErrorReply) this.blocked.end(waiter, type);
+        else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, row, at, true);
+      }
+    }
+  }
+
+  /** Reads the row's type, and serves the waiters that it concerns. */
+  private async servePolled(row: RowName): Promise<void> {
+    // Waiters that are added during the read try the row themselves.
+    const waiters = [...this.blocked.table.waitersOf(row)];
+    const first = waiters[0];
+    const at = first && this.blocked.placeOf(first, row);
+    if (first === undefined || at === undefined) return;
+    const type = await this.typeOf(first, at);
+    if (type === undefined) {
+      this.poll(row, POLL_AGAIN_MS);
+      return;
+    }
+    await this.server.pause.over();
+    await this.serveInOrder(
+      row,
+      waiters.filter((waiter) => this.fits(waiter, row, type)),
+    );
+  }
+
+  private async serveInOrder(row: RowName, waiters: Iterable<Waiter>): Promise<void> {
+    for (const waiter of waiters) {
+      await this.server.pause.over();
+      const at = this.isWaiting(waiter) ? this.blocked.placeOf(waiter, row) : undefined;
+      if (at === undefined) continue;
+      if (waiter.isTrying) {
+        waiter.missed.push(row);
+        continue;
+      }
+      waiter.isTrying = true;
+      const found = await this.tryWord(waiter, row, at, false);
+      this.rest(waiter);
+      // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
+      if (!found && isConsumed(waiter.blocks)) return;
+    }
+  }
+
+  /** The try is over. */
+  private rest(waiter: Waiter): void {
+    waiter.isTrying = false;
+    const { table } = this.blocked;
+    for (const row of waiter.missed) table.changed(row);
+    waiter.missed = [];
+    if (waiter.ending !== undefined) this.blocked.end(waiter, waiter.ending);
+    this.blocked.serve();
+  }
+
+  /** Returns the type of the row named by argument `at`, or undefined if it cannot be read now. */
+  private async typeOf(waiter: Waiter, at: number): Promise<RowType | undefined> {
+    return typeIn(await this.readType(waiter, at));
+  }
+
+  private readType({ client, args }: Waiter, at: number): Promise<Reply> {
+    return this.rows.runUncounted(client, Args.of('type', args.at(at)));
+  }
+
+  /** Whether a row of this type may have data for the waiter. Ends a waiter that must be told that its row is gone. */
+  private fits(waiter: Waiter, row: RowName, type: RowType): boolean {
+    const gone = waiter.notice(type);
+    if (gone === undefined) return type === waiter.blocks.type;
+    if (waiter.isTrying) this.poll(row);
+    else if (this.isWaiting(waiter)) this.blocked.end(waiter, gone);
+    return false;
+  }
+
+  private noteQuiet(row: RowName, isQuiet: boolean): void {
+    const watched = this.watch.get(row);
+    if (watched !== undefined) watched.isQuiet = isQuiet;
+  }
+
+  /** Tries the row, which argument `at` names. Returns false if there was nothing. */
+  private async tryWord(waiter: Waiter, row: RowName, at: number, isFirst: boolean): Promise<boolean> {
+    const { client, blocks, args } = waiter;
+    // From here on an element may be taken: whether the client is still connected is checked in this tick.
+    if (!this.isWaiting(waiter) || this.isFinishing) return true;
+    const startUs = this.server.env.clock.monotonicUs();
+    const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
+    // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
+    this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
+    if (isNothing(reply)) {
+      if (blocks.dependsOnTime?.(args) === true) this.poll(row, POLL_AGAIN_MS);
+      if (blocks.awaitsCreation === true) await this.endIfGone(waiter, row, at);
+      return false;
+    }
+    const mayPass = !isFirst && reply instanceof ErrorReply && isPassing(reply);
+    if (isOutage(reply) || (mayPass && !(await this.isTargetWrong(waiter, at, reply)))) {
+      this.poll(row, POLL_AGAIN_MS);
+      return false;
+    }
+    const workUs = this.server.env.clock.monotonicUs() - startUs;
+    const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
+    this.handedOutMs = monotonicMs(this.server.env.clock);
+    // That time was spent waiting for other nodes.
+    if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs, 0, 0);
+    else if (!(reply instanceof ErrorReply)) void this.tracked(this.putBack(waiter, at, reply));
+    return true;
+  }
+
+  /** For a try that has found nothing, which does not tell a missing row from one without news. */
+  private async endIfGone(waiter: Waiter, row: RowName, at: number): Promise<void> {
+    const type = await this.typeOf(waiter, at);
+    if (type === undefined) this.poll(row, POLL_AGAIN_MS);
+    else waiter.ending ??= waiter.notice(type);
+  }
+
+  /** The reply for an error: that the row no longer exists, if that is the reason. */
+  private async toldOf(waiter: Waiter, at: number, error: ErrorReply): Promise<Reply> {
+    const { blocks } = waiter;
+    const told = blocks.failed?.(error) ?? error;
+    if (told === error || blocks.gone === undefined) return told;
+    const type = await this.typeOf(waiter, at);
+    return type === undefined || type === blocks.type ? told : blocks.gone(type);
+  }
+
+  /** Whether the error is about the destination of a move, not the row that is waited for. */
+  private async isTargetWrong(waiter: Waiter, at: number, { message }: ErrorReply): Promise<boolean> {
+    const { target, type } = waiter.blocks;
+    if (message !== WRONG_TYPE || target === undefined) return false;
+    const [from, to] = await Promise.all([this.typeOf(waiter, at), this.typeOf(waiter, target)]);
+    return from === type && to !== undefined && to !== type && to !== rowType.DELETED;
+  }
+
+  private isWaiting(waiter: Waiter): boolean {
+    return this.blocked.table.waits(waiter) && waiter.client.connection.isOpen;
+  }
+
+  /** Puts an element back whose client has gone. */
+  private async putBack(waiter: Waiter, at: number, taken: Reply): Promise<void> {
+    const { client, args, blocks } = waiter;
+    const words = blocks.undo?.(args, at, taken);
+    if (words === undefined) return;
+    const { log, timers } = this.server.env;
+    for (let tries = 0; tries < UNDO_TRIES; tries++) {
+      const reply = await this.rows.runUncounted(client, words);
+      if (!(reply instanceof ErrorReply)) return;
+      if (!isPassing(reply) || this.isFinishing) {
+        log.error('an element popped for a disconnected client may not have been pushed back', {
+          key: args.text(at),
+          reason: reply.message,
+        });
+        return;
+      }
+      await sleep(timers, UNDO_WAIT_MS);
+    }
+    log.error('failed to push back an element that was popped for a disconnected client', {
+      key: args.text(at),
+      tries: UNDO_TRIES,
+    });
+  }
+
+  // --- polls -------------------------------------------------------------------------------------------------------
+
+  private lookSoon(): void {
+    this.timer ??= this.server.env.timers.after(LOOK_MS, () => {
+      this.timer = undefined;
+      this.look();
+    });
+  }
+
+  /** Polls the rows that are due. */
+  private look(): void {
+    const { table } = this.blocked;
+    const nowMs = monotonicMs(this.server.env.clock);
+    for (const row of this.polled) if (!table.has(row)) this.polled.delete(row);
+    let due = 0;
+    for (const [row, atMs] of this.polls) {
+      if (atMs > nowMs) continue;
+      this.polls.delete(row);
+      this.polled.add(row);
+      table.changed(row);
+      if (++due === MAX_POLLS) break;
+    }
+    if (this.polls.size > 0) this.lookSoon();
+    this.blocked.serve();
+  }
+}
+
+/** Errors after which nothing has happened, and which may be gone at the next try. */
+const PASSING: ReadonlySet<string> = new Set([NO_QUORUM, UNREAD, OVERLOADED, NOT_JOINED, WRONG_TYPE]);
+
+function isOutage(reply: Reply | undefined): boolean {
+  return reply instanceof ErrorReply && (reply.message === NO_QUORUM || reply.message === UNREAD);
+}
+
+function isPassing(reply: ErrorReply): boolean {
+  return PASSING.has(reply.message);
+}
+
+/** Returns the type that a reply of TYPE names, or undefined for any other reply. */
+function typeIn(reply: Reply | undefined): RowType | undefined {
+  if (!(reply instanceof SimpleString)) return undefined;
+  return Object.values(rowType).find((type) => typeName(type) === reply.text) ?? rowType.DELETED;
+}
+
+/** Whether waiters take what they find. Otherwise each has its own position, and may find what another does not. */
+function isConsumed({ type }: Blocking): boolean {
+  return traitsOf(type).isLog !== true;
+}

@@ -1,0 +1,158 @@
+/**
+ * The wire format of a forwarded transaction (bus method FORWARD). Numbers are big-endian.
+ *
+ * ```
+ * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional, 8 has an EXEC | u32 ms left until the client's deadline
+ *           [u32 the origin's member number]     only with the learner flag (repl/coordinator/learner-reply.ts)
+ *           u16 keys, each: u32 length, row name | watched versions, as in forward-codec.ts
+ *           u16 commands, as in forward-codec.ts
+ * answer    as in forward-codec.ts. The reply in "done" is a pair: a flat list with the name, stamp and actor of each
+ *           written key (the version under which it was locked), and the reply of the transaction
+ * ```
+ *
+ * If the reply would be too long to send, the receiver writes nothing and declines the request. The client's node then
+ * ends up running the transaction itself.
+ *
+ * A message is valid if and only if its format and flags are known, its lengths fit, and no bytes remain. Otherwise
+ * decoding throws `DamagedError`.
+ */
+
+import { replyBytes } from '../../commands/reply-size.ts';
+import { bytesOf } from '../../util/bytes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
+import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import { recurringText } from '../../util/recurring-text.ts';
+import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
+import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
+import {
+  encodeForwardAnswer,
+  type ForwardedCommand,
+  MAX_FORWARDED_COMMANDS,
+  readCommand,
+  readMarks,
+  writeCommandTo,
+  writeMarks,
+} from './forward-codec.ts';
+import type { Reply } from '../../commands/reply.ts';
+import { MAX_RECEIPT_REPLY_BYTES } from '../../repl/lineage/edge.ts';
+
+/** The first byte of a forwarded transaction. */
+export const SEVERAL_FORMAT = 3;
+
+const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4, EXEC: 8 } as const;
+const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL | flag.EXEC;
+
+export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
+
+export interface ForwardedTransaction {
+  readonly isResp3: boolean;
+  readonly leftMs: number;
+  /**
+   * The member id of the client's node if that node asks for an early reply (learner-reply.ts), else 0. Must be 0
+   * unless the receiver supports leases.
+   */
+  readonly learner: MemberId;
+  readonly rows: MarkedRows;
+  readonly commands: readonly ForwardedCommand[];
+  /** See `Request` in transaction-runner.ts. The receiver must have the capability `claims`. */
+  readonly isOptional?: boolean;
+  /** Likewise, with the capability `shared-reads`. */
+  readonly hasExec?: boolean;
+}
+
+/** The outcome of a transaction: its reply, and the rows written, with the versions under which they were locked. */
+export interface TransactionReply {
+  readonly reply: Reply;
+  readonly written: ReadonlyMap<RowName, Version>;
+}
+
+export function isForwardable(rows: MarkedRows, commands: number): boolean {
+  return rows.size > 0 && rows.size <= 0xffff && commands <= MAX_FORWARDED_COMMANDS;
+}
+
+export function encodeTransaction(transaction: ForwardedTransaction): Uint8Array {
+  const { isResp3, leftMs, learner, rows, commands, isOptional = false, hasExec = false } = transaction;
+  const out = new ByteWriter();
+  out
+    .u8(SEVERAL_FORMAT)
+    .u8(
+      (isResp3 ? flag.RESP3 : 0) |
+        (learner === 0 ? 0 : flag.LEARNER) |
+        (isOptional ? flag.OPTIONAL : 0) |
+        (hasExec ? flag.EXEC : 0),
+    );
+  out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
+  if (learner !== 0) out.u32(learner);
+  out.u16(rows.size);
+  for (const [row, marks] of rows) writeMarks(out.name(row), marks);
+  out.u16(commands.length);
+  for (const command of commands) writeCommandTo(out, command);
+  return out.written();
+}
+
+/**
+ * Decodes a forwarded transaction. The arguments of its commands point into `payload`, so `payload` must not change
+ * while they are in use. Throws `DamagedError`.
+ */
+export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransaction> {
+  const from = new ByteReader(payload);
+  if (from.u8() !== SEVERAL_FORMAT) throw new DamagedError('forwarded transaction has an unknown format');
+  const flags = from.u8();
+  if (flags > ALL_FLAGS) throw new DamagedError('forwarded transaction has unknown flags');
+  const leftMs = from.u32();
+  const learner = (flags & flag.LEARNER) === 0 ? 0 : from.u32();
+  const rows = new Map<RowName, readonly RowMark[]>();
+  for (let left = from.u16(); left > 0; left--) {
+    const row = from.name();
+    if (!isRowName(row)) throw new DamagedError('forwarded transaction has an invalid key');
+    rows.set(row, readMarks(from));
+  }
+  const commands: ForwardedCommand[] = [];
+  for (let left = from.u16(); left > 0; left--) commands.push(readCommand(from, payload));
+  from.finish();
+  if (!isForwardable(rows, commands.length)) throw new DamagedError('forwarded transaction has no keys');
+  const isOptional = (flags & flag.OPTIONAL) !== 0;
+  return {
+    isResp3: (flags & flag.RESP3) !== 0,
+    leftMs,
+    learner,
+    rows,
+    commands,
+    isOptional,
+    hasExec: (flags & flag.EXEC) !== 0,
+  };
+}
+
+/** An upper bound on the encoded size of a written key, without its name. */
+const WRITTEN_BYTES = 32;
+
+/** Whether the replies and the written rows fit into one answer. */
+export function fitsInAnswer(replies: readonly Reply[], written: Iterable<RowName>, needsReceipt: boolean): boolean {
+  let bytes = replyBytes(replies);
+  for (const row of written) bytes += WRITTEN_BYTES + row.length;
+  return bytes <= (needsReceipt ? MAX_RECEIPT_REPLY_BYTES : MAX_CARRIED_BYTES);
+}
+
+export function encodeTransactionReply({ reply, written }: TransactionReply): Uint8Array {
+  const versions: Reply[] = [];
+  for (const [row, { stamp, actor }] of written) versions.push(bytesOf(row), stamp, actor);
+  return encodeForwardAnswer({ kind: 'done', version: ZERO_VERSION, reply: [versions, reply] });
+}
+
+/** Decodes what `encodeTransactionReply` wrote. Throws `DamagedError`. */
+export function readTransactionReply(reply: Reply): TransactionReply {
+  if (!Array.isArray(reply) || reply.length !== 2 || !Array.isArray(reply[0]))
+    throw new DamagedError('malformed reply to a forwarded transaction');
+  const versions = reply[0] as readonly Reply[];
+  const written = new Map<RowName, Version>();
+  for (let i = 0; i < versions.length; i += 3) {
+    const [row, stamp, actor] = versions.slice(i, i + 3);
+    if (!(row instanceof Uint8Array) || typeof stamp !== 'number' || typeof actor !== 'number') {
+      throw new DamagedError('reply to a forwarded transaction has a malformed key version');
+    }
+    written.set(recurringText(row, 0, row.length), { stamp, actor });
+  }
+  return { reply: reply[1] as Reply, written };
+}

@@ -1,0 +1,281 @@
+/**
+ * Runs a write of one key that another node, the origin, has forwarded to this node.
+ *
+ * Invariants:
+ * - The write ends exactly once, and the origin gets one answer.
+ * - A request may have an id and an expiry, which are both HLC timestamps (repl/forwarding/tracked-request.ts). If such
+ *   a request changes its key, the key gets a new modification version between the two. The origin can then find the
+ *   write by that version if the answer is lost.
+ * - If such a request changes nothing, the origin cannot find it and sends it again. So its messages travel with the
+ *   answer, and the origin publishes those of the one answer that it uses.
+ */
+
+import type { MemberId } from '../cluster/member.ts';
+import { replyBytes } from '../commands/reply-size.ts';
+import { type DirectTask, onlyLearner } from '../repl/coordinator/row-tasks.ts';
+import { LearnerReply, type NotChosen } from '../repl/coordinator/learner-reply.ts';
+import { modifiedOf } from '../keyspace/state/given-rows.ts';
+import { MAX_RECEIPT_REPLY_BYTES } from '../repl/lineage/edge.ts';
+import type { Forwarder } from '../repl/forwarding/forward.ts';
+import { type OwnRun, withRun } from '../repl/forwarding/own-runs.ts';
+import type { RunReceipt } from '../repl/lineage/edge-recorder.ts';
+import { mayRunAt, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
+import type { RowName } from '../keyspace/rows/row-name.ts';
+import { isDelta, isLockedState } from '../keyspace/state/row-state.ts';
+import type { ChangeOutcome } from '../repl/register/register-deps.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
+import type { Client } from '../dispatch/client.ts';
+import type { ClusterTransactions } from './cluster-transactions.ts';
+import { encodeForwardAnswer, messagesBytes, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
+import { type LongRead, readInSlices } from './long-read.ts';
+import { isPublication, NO_NOTES, type Note, type Publication } from '../dispatch/pubsub/notify-events.ts';
+import { areTraces } from '../dispatch/scripts/script-trace.ts';
+import { ErrorReply, ownBytes, type Reply } from '../commands/reply.ts';
+import { IN_PARTS } from '../commands/errors-cluster.ts';
+import { MAX_CARRIED_BYTES } from '../cluster/frame.ts';
+import type { RowCommand, RowHandler } from './row-handler.ts';
+import type { Answer } from '../cluster/bus.ts';
+import { traceable } from '../repl/lineage/traceable.ts';
+
+const NO_RECEIPTS: readonly RunReceipt[] = [];
+
+/** What a forwarded write needs from the node. `ForwardServer` implements it. */
+export interface ServedDeps {
+  readonly handler: RowHandler;
+  readonly forwarder: Pick<Forwarder, 'outcomes'>;
+  readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
+  /** The client object that handlers are given, because the real client is connected to another node. */
+  readonly standIn: Client;
+  /** The versions that this node has named in early replies (learner-reply.ts), but that were then not chosen. */
+  readonly notChosen: NotChosen;
+  /** Returns the answer which says that the request was not run, and that the client's node should send it again. */
+  postponement(): Uint8Array;
+  /** Whether that node publishes the messages in an answer. A node of an earlier release does not. */
+  takesMessages(origin: MemberId): boolean;
+  /** Queues the write to be proposed by this node, for the first time or again. */
+  submit(run: ForwardedChange): void;
+  /** Called once, when the write has ended. */
+  release(): void;
+}
+
+export interface ForwardedChangeOptions {
+  readonly request: Pick<ForwardedRequest, 'row' | 'isResp3' | 'isExec' | 'learner' | 'marks'>;
+  /** The commands of the request. Without EXEC there is exactly one. */
+  readonly calls: readonly RowCommand[];
+  /** The client's deadline, on this node's monotonic clock. */
+  readonly deadlineMs: number;
+  readonly tracked: TrackedRequest | undefined;
+  readonly answer: Answer;
+}
+
+export class ForwardedChange implements DirectTask {
+  readonly elements = 'here';
+  readonly row: RowName;
+  readonly deadlineMs: number;
+  /** The request's only command. Undefined for an EXEC. */
+  readonly single: RowCommand | undefined;
+  private readonly request: ForwardedChangeOptions['request'];
+  private readonly calls: readonly RowCommand[];
+  private readonly tracked: TrackedRequest | undefined;
+  /** Sends the answer to the node that forwarded the write. */
+  private readonly asked: LearnerReply;
+  private readonly deps: ServedDeps;
+  /** The key's state, if the last attempt found the key locked by a transaction. */
+  private locked: Uint8Array | undefined = undefined;
+  private reply: Reply = null;
+  private modified: Version = ZERO_VERSION;
+  /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
+  private notes: readonly Note[] = NO_NOTES;
+  /** The messages of the last run that are left to the origin. They are not among `notes`. */
+  private messages: readonly Publication[] | undefined = undefined;
+  /**
+   * The result of a read that takes several ticks (long-read.ts), if the last attempt started one. Resolves to
+   * undefined if the read fails.
+   */
+  private long: Promise<LongRead | undefined> | undefined = undefined;
+  private mayReadInSlices = true;
+  /**
+   * Whether the request had expired (tracked-request.ts) by the time of the last attempt, which then changed nothing.
+   */
+  private isExpired = false;
+  /** Whether any run of the handler has produced a new state for the row. */
+  private hasChanged = false;
+  /** The runs that have changed the key and left something to publish. */
+  private runs: OwnRun<readonly Note[]> | undefined = undefined;
+  /** Caches the encoded answer of the handler's last run. */
+  private answer: Uint8Array | undefined = undefined;
+
+  constructor(deps: ServedDeps, { request, calls, deadlineMs, tracked, answer }: ForwardedChangeOptions) {
+    this.deps = deps;
+    this.request = request;
+    this.row = request.row;
+    this.calls = calls;
+    this.single = request.isExec ? undefined : calls[0];
+    this.deadlineMs = deadlineMs;
+    this.tracked = tracked;
+    this.asked = new LearnerReply(deps.notChosen);
+    this.asked.answer = answer;
+  }
+
+  get learners(): readonly MemberId[] {
+    return onlyLearner(this.request.learner);
+  }
+
+  nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+    const { deps, row, single } = this;
+    const { handler, standIn } = deps;
+    this.asked.noteRun();
+    this.answer = undefined;
+    this.messages = undefined;
+    this.isExpired = this.tracked !== undefined && !mayRunAt(this.tracked, ballot.stamp);
+    if (this.isExpired) return state;
+    this.locked = isLockedState(state) ? state : undefined;
+    if (this.locked !== undefined) return state;
+    standIn.protocol = this.request.isResp3 ? 3 : 2;
+    this.long = this.mayReadInSlices ? this.readLong(state) : undefined;
+    if (this.long !== undefined) return state;
+    const reply =
+      single === undefined
+        ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
+        : handler.runOnRow(single, standIn.context, row, state, ballot);
+    const needsReceipt = this.tracked !== undefined && handler.state !== state;
+    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
+    const after = needsReceipt ? traceable(handler.state, ballot) : handler.state;
+    const modified = modifiedOf(after);
+    const leavesEdge = after !== state && equalVersions(modified, ballot);
+    const messages = leavesEdge ? undefined : this.messagesForOrigin(handler.notes);
+    const bytes = replyBytes(reply) + (messages === undefined ? 0 : messagesBytes(messages));
+    if (needsReceipt ? bytes > MAX_RECEIPT_REPLY_BYTES : bytes > MAX_CARRIED_BYTES && handler.large.isOn) {
+      // The reply is too large for a receipt or a message. So change nothing, and answer with an error that makes the
+      // client's node run the command itself.
+      this.reply = new ErrorReply(IN_PARTS);
+      this.notes = NO_NOTES;
+      return state;
+    }
+    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
+    // ends. So such a reply is copied.
+    this.reply = isDelta(state) ? ownBytes(reply) : reply;
+    this.hasChanged ||= after !== state;
+    this.modified = modified;
+    this.messages = messages;
+    this.notes = messages === undefined ? handler.notes : handler.notes.filter((note) => !isPublication(note));
+    if (this.notes.length > 0)
+      this.runs = withRun(this.runs, { row, ballot, before: state, after, result: this.notes });
+    return after;
+  }
+
+  private messagesForOrigin(notes: readonly Note[]): readonly Publication[] | undefined {
+    const { tracked, deps } = this;
+    const isLeft = tracked !== undefined && notes.some(isPublication) && deps.takesMessages(tracked.origin);
+    return isLeft ? notes.filter(isPublication) : undefined;
+  }
+
+  receipts(): readonly RunReceipt[] {
+    const { tracked } = this;
+    if (tracked === undefined || !this.hasReply || this.messages !== undefined) return NO_RECEIPTS;
+    return [
+      {
+        origin: tracked.origin,
+        id: tracked.id,
+        answer: this.encodedAnswer(),
+        publishes: this.notes.some(isPublication),
+      },
+    ];
+  }
+
+  /** Whether the last attempt ran the handler to its end, so that `reply` holds its result. */
+  private get hasReply(): boolean {
+    return !this.isExpired && this.locked === undefined && this.long === undefined;
+  }
+
+  /**
+   * If the command is a read that is large enough to take several ticks, starts it. Returns undefined otherwise. Throws
+   * `Miss`.
+   */
+  private readLong(state: Uint8Array | undefined): Promise<LongRead | undefined> | undefined {
+    const { handler, standIn } = this.deps;
+    const { single } = this;
+    if (single?.command.access !== 'read' || single.command.isLong === undefined) return undefined;
+    const states = new Map([[this.row, state]]);
+    if (!handler.isLong(single, states)) return undefined;
+    this.modified = modifiedOf(state);
+    this.notes = NO_NOTES;
+    // If this read fails, `endLong` runs the command again within a single tick, and that run reports the error.
+    return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
+  }
+
+  /**
+   * Waits for a read that takes several ticks, and sends its reply. If the read failed or may have seen several
+   * versions of the key, runs the command again within a single tick. Requires: the state that the read started from
+   * has been chosen.
+   */
+  private async endLong(long: Promise<LongRead | undefined>): Promise<void> {
+    const read = await long;
+    if (read?.isOfOneMoment === true) {
+      this.reply = read.reply;
+      this.end(this.encodedAnswer());
+      return;
+    }
+    this.mayReadInSlices = false;
+    this.deps.submit(this);
+  }
+
+  /**
+   * Sends the reply to the client's node before the write is chosen (learner-reply.ts). Does nothing if the write has
+   * notifications, because they must be published before the client is answered.
+   */
+  tellLearner(version: Version, _learner: MemberId, home?: number): void {
+    if (this.hasReply && areTraces(this.notes)) this.asked.tellLearner(version, this.encodedAnswer, home);
+  }
+
+  private readonly encodedAnswer = (): Uint8Array =>
+    (this.answer ??= encodeForwardAnswer({
+      kind: 'done',
+      version: this.modified,
+      reply: this.reply,
+      messages: this.messages,
+    }));
+
+  done(outcome: ChangeOutcome<undefined>): void {
+    const { deps, locked, long } = this;
+    if (outcome.kind === 'uncertain' && this.runs !== undefined) void this.publishIfApplied(this.runs);
+    // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
+    // uncertain. So this node declines the request, and the client's node sends it elsewhere.
+    if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
+    else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
+    else if (this.isExpired) this.end(deps.postponement());
+    else if (long !== undefined && locked === undefined) void this.endLong(long);
+    else if (this.asked.isTold) {
+      // The client's node already has an early reply. The handler may still have left lines for MONITOR to publish.
+      if (locked === undefined) deps.handler.publish(this.notes);
+      deps.release();
+    } else if (locked !== undefined) {
+      const again = (): void => deps.submit(this);
+      deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (kind) => {
+        this.end(encodeForwardAnswer({ kind }));
+      });
+    } else {
+      deps.handler.publish(this.notes);
+      this.end(this.encodedAnswer());
+    }
+  }
+
+  /** The client's node finds the reply by itself, but only this node has the write's messages. */
+  private async publishIfApplied(runs: OwnRun<readonly Note[]>): Promise<void> {
+    const outcome = await this.deps.forwarder.outcomes?.ofOwn(runs, this.deadlineMs);
+    if (typeof outcome === 'object') this.deps.handler.publish(outcome.result.result);
+  }
+
+  passOn(): void {
+    this.end(NOT_BEGUN);
+  }
+
+  collided(): void {
+    this.deps.submit(this);
+  }
+
+  private end(payload: Uint8Array): void {
+    this.asked.end(payload);
+    this.deps.release();
+  }
+}

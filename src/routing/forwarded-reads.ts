@@ -1,0 +1,176 @@
+/**
+ * Forwards a read that needs a large collection which this node lacks. The collection's coordinator runs the read as if
+ * its own client had sent it. Numbers are big-endian.
+ *
+ * ```
+ * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one`, 8 takes streams
+ *           u32 length, the collection's row name | the command, as in codecs/forward-codec.ts
+ * answer    as in codecs/forward-codec.ts; the version in "done" is the highest that the read has seen;
+ *           with flag 8, which needs the feature `string-pieces`, the reply is wrapped as in remote-streams.ts
+ * ```
+ *
+ * A request is valid if and only if its format and flags are known and no bytes remain. Otherwise decoding throws
+ * `DamagedError`.
+ *
+ * Invariant: a forwarded read is not forwarded again.
+ */
+
+import type { Answer } from '../cluster/bus.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
+import { MAX_CARRIED_BYTES } from '../cluster/frame.ts';
+import { replyBytes } from '../commands/reply-size.ts';
+import type { ForwardFailure } from '../repl/forwarding/forward.ts';
+import { ONE, QUORUM } from '../repl/coordinator/level.ts';
+import { isRowName, type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { readFailureText, TOO_LONG_TO_SEND } from '../commands/errors-cluster.ts';
+import {
+  encodeForwardAnswer,
+  type ForwardedCommand,
+  outcomeOf,
+  readCommand,
+  writeCommandTo,
+} from './codecs/forward-codec.ts';
+import { whenSettled } from '../dispatch/pending-reply.ts';
+import { ErrorReply, type Reply } from '../commands/reply.ts';
+import { discardStreams } from '../commands/streamed-bulk.ts';
+import type { RowCommand } from './row-handler.ts';
+import type { Client } from '../dispatch/client.ts';
+import { standInFor } from '../dispatch/no-connection.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
+import type { Server } from '../dispatch/server-state.ts';
+
+/** The first byte of a forwarded read. */
+export const READ_FORMAT = 5;
+
+const flag = { RESP3: 1, ALONE: 2, ONE: 4, STREAMS: 8 } as const;
+
+export interface ForwardedRead {
+  readonly isResp3: boolean;
+  /** Whether the command reads no key other than `row`. */
+  readonly isAlone: boolean;
+  /** Whether any replica's copy may answer the read, because its consistency level is `one` or `available`. */
+  readonly takesAnyCopy: boolean;
+  /**
+   * Whether long strings in the reply may be sent as streams, which the client's node pulls later (remote-streams.ts).
+   */
+  readonly mayStream: boolean;
+  /** The large collection that the client's node lacks. */
+  readonly row: RowName;
+  readonly command: ForwardedCommand;
+}
+
+function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, mayStream, row, command }: ForwardedRead): Uint8Array {
+  const out = new ByteWriter();
+  const flags = (isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0);
+  out.u8(READ_FORMAT).u8(flags | (mayStream ? flag.STREAMS : 0));
+  out.name(row);
+  writeCommandTo(out, command);
+  return out.finish();
+}
+
+/**
+ * Decodes a forwarded read. The command's arguments point into `payload`, so `payload` must not change while they are
+ * in use. Throws `DamagedError`.
+ */
+function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
+  const from = new ByteReader(payload);
+  if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');
+  const flags = from.u8();
+  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE | flag.STREAMS))
+    throw new DamagedError('forwarded read has unknown flags');
+  const row = from.name();
+  if (!isRowName(row)) throw new DamagedError('forwarded read has an invalid key');
+  const command = readCommand(from, payload);
+  from.finish();
+  const has = (one: number): boolean => (flags & one) !== 0;
+  return {
+    isResp3: has(flag.RESP3),
+    isAlone: has(flag.ALONE),
+    takesAnyCopy: has(flag.ONE),
+    mayStream: has(flag.STREAMS),
+    row,
+    command,
+  };
+}
+
+export class ForwardedReads {
+  private readonly runs: SeveralRowsDeps;
+  private readonly server: Server;
+  private readonly readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>;
+
+  constructor(
+    runs: SeveralRowsDeps,
+    server: Server,
+    readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>,
+  ) {
+    this.runs = runs;
+    this.server = server;
+    this.readSeveral = readSeveral;
+  }
+
+  /** Runs a read at the coordinator of `row`. Resolves to undefined if this node is the coordinator. */
+  async forward(
+    client: Client,
+    command: ForwardedCommand,
+    read: Omit<ForwardedRead, 'isResp3' | 'command'>,
+    deadlineMs: number,
+  ): Promise<Reply | undefined> {
+    const { coordinator, forwarder, handler, streams, self } = this.runs;
+    const { row, isAlone, takesAnyCopy } = read;
+    const mayStream = read.mayStream && handler.large.isOn;
+    const payload = encodeForwardedRead({ ...read, isResp3: client.protocol === 3, mayStream, command });
+    for (;;) {
+      const target = forwarder.coordinatorOf(slotOfRow(row));
+      if (target === self) return undefined;
+      const outcome = await new Promise<ReturnType<typeof outcomeOf> | { kind: ForwardFailure } | undefined>(
+        (resolve) => {
+          const task = {
+            answered: (bytes: Uint8Array, start: number, end: number) => resolve(outcomeOf(bytes, start, end)),
+            runHere: () => resolve(undefined),
+            failed: (kind: ForwardFailure) => resolve({ kind }),
+          };
+          forwarder.forward(target, row, payload, task, deadlineMs);
+        },
+      );
+      if (outcome === undefined) return undefined;
+      if (outcome.kind === 'done') {
+        if (isAlone) client.cluster.noteRead(row, outcome.version, takesAnyCopy);
+        else client.cluster.noteSeen(outcome.version);
+        return mayStream ? streams.restore(outcome.reply) : outcome.reply;
+      }
+      // A read is safe to repeat, so an uncertain one is retried until the deadline.
+      const isLast = outcome.kind !== 'uncertain' || coordinator.nowMs() >= deadlineMs;
+      if (isLast) return new ErrorReply(readFailureText(outcome.kind));
+    }
+  }
+
+  /** Runs a read that another node has forwarded. Throws `DamagedError`. */
+  serve(
+    payload: Uint8Array,
+    resolve: (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined,
+    answer: Answer,
+  ): void {
+    const read = decodeForwardedRead(payload);
+    const { isResp3, isAlone, mayStream, command } = read;
+    const [call] = resolve([command]) ?? [];
+    if (call === undefined || call.command.access !== 'read')
+      throw new DamagedError('forwarded read is not a read command that this node knows');
+    const standIn = standInFor(this.server, { isResp3, database: call.database });
+    const made = isAlone ? this.readAlone(standIn, call, read) : this.readSeveral(standIn, call, mayStream);
+    void made.then((told) => {
+      const isTooLong = replyBytes([told]) > MAX_CARRIED_BYTES;
+      if (isTooLong) discardStreams(told);
+      const reply = isTooLong ? new ErrorReply(TOO_LONG_TO_SEND) : mayStream ? this.runs.streams.keep(told) : told;
+      answer(encodeForwardAnswer({ kind: 'done', version: standIn.cluster.session.highest, reply }));
+    });
+  }
+
+  private readAlone(client: Client, call: RowCommand, { row, takesAnyCopy, mayStream }: ForwardedRead): Promise<Reply> {
+    const run = this.runs.part(client, call.command, call.args, row);
+    run.level = takesAnyCopy ? ONE : QUORUM;
+    run.mayBeLong = true;
+    run.mayStream = mayStream;
+    run.read();
+    return whenSettled(run);
+  }
+}

@@ -1,0 +1,152 @@
+/** Puts commands on several keys, scripts, EXEC, and PUBLISH and the like into their connection's line. */
+
+import { NULL_ARRAY, type Reply } from '../../commands/reply.ts';
+import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
+import { QUORUM } from '../../repl/coordinator/level.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { AnyCommand, Client, QueuedCommand } from '../../dispatch/client.ts';
+import { TOLD } from '../../dispatch/observe/observer.ts';
+import type { PendingReply } from '../../dispatch/pending-reply.ts';
+import { trait } from '../../dispatch/scripts/script-traits.ts';
+import type { SeveralRowsDeps } from '../cluster-deps.ts';
+import type { Beyond } from '../../dispatch/cluster/cluster-levels.ts';
+import type { ExecPart } from '../exec-plan.ts';
+import { isScript } from '../local-transaction.ts';
+import type { ClusterDeps, Arrival } from '../../dispatch/cluster/router.ts';
+import type { RowCommand } from '../row-handler.ts';
+import type { SeveralRows } from '../several-rows.ts';
+import { callsFunctions, mustRunHere } from '../transaction-runner.ts';
+import type { OrderedCommand } from './pipeline-order.ts';
+import { SeveralKeysCommand, type SeveralKeysRequest } from './several-keys-command.ts';
+
+/** The most commands of a MULTI that joins a line. Admission control counts it as one command. */
+const MAX_QUEUED = 256;
+
+/** Whether a command with keys may join a line. Others wait until the connection's earlier commands are answered. */
+export function joinsLine(command: AnyCommand): boolean {
+  const { keys, meetsOtherRows, marksClient, run } = command;
+  return isScript(command) || (keys !== undefined && meetsOtherRows === undefined && !marksClient && run !== undefined);
+}
+
+export class LineEntries {
+  private readonly runs: SeveralRowsDeps;
+  private readonly host: ClusterDeps;
+  private readonly several: SeveralRows;
+
+  constructor(runs: SeveralRowsDeps, host: ClusterDeps, several: SeveralRows) {
+    this.runs = runs;
+    this.host = host;
+    this.several = several;
+  }
+
+  /** Whether MULTI, EXEC and commands without keys may start early. MONITOR and pushed messages would show that. */
+  mayStartEarly({ subscriptions, tracking }: Client): boolean {
+    return subscriptions === undefined && tracking === undefined && !this.host.server.monitors.active;
+  }
+
+  /** Whether the client's EXEC may join its line. */
+  takesExec(client: Client): boolean {
+    const { queue, queueFailed, watchFailed } = client;
+    if (queue === undefined || queueFailed || watchFailed || queue.length > MAX_QUEUED) return false;
+    let bytes = 0;
+    for (const { command, args } of queue) {
+      bytes += args.byteLength;
+      if (!(command.access === 'none' ? command.inPipeline === 'in-turn' : joinsLine(command))) return false;
+    }
+    return bytes < MAX_VALUE_BYTES && this.mayStartEarly(client);
+  }
+
+  /** Requires: `joinsLine`. */
+  addCommand(arrival: Arrival): PendingReply {
+    const { runs, several } = this;
+    const { client, command, args } = arrival;
+    const call = { command, args, database: client.database };
+    const rows = [...several.rowsOf(call).keys()];
+    const isRead = command.access === 'read';
+    // KV.WITH holds only while the command is dispatched, so the levels are taken now.
+    const asked = runs.levels.ofReads(client);
+    const beyond = runs.levels.beyondOf(client);
+    const isAtQuorum = rows.every((row) => (isRead ? asked(row) === QUORUM : beyond(row) === undefined));
+    const run = (): Promise<Reply> =>
+      isRead ? several.read(client, command, args, asked) : several.change(client, command, args, beyond);
+    return this.add(arrival, [call], { rows, mayShare: isAtQuorum, run });
+  }
+
+  /** Requires: `takesExec` was true for the queue, which has this one part. */
+  addExec(arrival: Arrival, queue: readonly QueuedCommand[], part: ExecPart, beyond: Beyond): PendingReply {
+    const { host, several } = this;
+    const { client, startUs } = arrival;
+    const rows = [...part.rows.keys()];
+    const mayShare = rows.every((row) => beyond(row) === undefined && part.rows.get(row)?.length === 0);
+    const finish = (replies: Reply): Reply => {
+      if (replies === NULL_ARRAY || !Array.isArray(replies)) return replies;
+      return queue.map((queued, i) => {
+        const place = part.places[i] as number;
+        const reply = (place >= 0 ? replies[place] : host.runLocally(queued, client.context)) as Reply;
+        host.server.observer.after(client, queued.command, queued.args, startUs, reply, TOLD);
+        return reply;
+      });
+    };
+    const group = { calls: part.calls, publishes: queue.some(publishes), finish };
+    return this.add(arrival, part.calls, { rows, mayShare, group, run: () => several.execPart(client, part, beyond) });
+  }
+
+  /** Adds a command without keys, which runs when the commands before it are answered. */
+  addLocal(arrival: Arrival): PendingReply {
+    const finish = (): Reply => this.host.runLocally(arrival, arrival.client.context) as Reply;
+    const group = { calls: [], publishes: publishes(arrival), finish };
+    return this.add(arrival, [], { rows: [], mayShare: true, group, run: () => Promise.resolve([]) });
+  }
+
+  private add(arrival: Arrival, calls: readonly RowCommand[], { rows, mayShare, group, run }: Entry): PendingReply {
+    const { runs, host } = this;
+    const { client, command, args, startUs } = arrival;
+    const scripts = calls.filter((call) => isScript(call.command));
+    const isRead = calls.every((call) => runs.seemsToRead(call));
+    // About once a second, one call waits for the libraries to be read again.
+    const loading = scripts.some((call) => callsFunctions(call.command))
+      ? runs.systemRows.followFunctions()
+      : undefined;
+    const hasKeys = rows.length > 0 || calls.length === 0;
+    const ordered = new SeveralKeysCommand(runs, {
+      client,
+      command,
+      args,
+      startUs,
+      rows,
+      group,
+      isRead,
+      batching: mayShare && hasKeys && loading === undefined ? this.batchingOf(scripts, isRead, rows.length) : 'none',
+      // Alone, these would be transactions.
+      prefersBatch: isRead || mustRunHere(client, scripts),
+      hasTrait: (name) => scripts.some((call) => (runs.traits.of(call) & trait[name]) !== 0),
+      runAlone: () => host.orError(loading?.then(run) ?? run()),
+    });
+    ordered.startInOrder();
+    return ordered;
+  }
+
+  private batchingOf(scripts: readonly RowCommand[], isRead: boolean, keys: number): OrderedCommand['batching'] {
+    const { server } = this.host;
+    // Claims end with their proposer, so they cannot make a write of several keys atomic.
+    if ((keys > 1 && !isRead) || scripts.some((call) => this.several.roaming.has(call))) return 'transaction';
+    // `SeveralRows.prepare` has work to do for such a script.
+    const needsPreparing = ({ command, args }: RowCommand): boolean =>
+      server.monitors.active ||
+      (command.runs === 'digest' && server.scripts.find(args.text(1).toLowerCase()) === undefined);
+    return scripts.some(needsPreparing) ? 'none' : 'claims';
+  }
+}
+
+interface Entry {
+  readonly rows: readonly RowName[];
+  /** False if it has watched keys, or another level than `quorum`. */
+  readonly mayShare: boolean;
+  readonly group?: SeveralKeysRequest['group'];
+  /** Runs it alone. */
+  readonly run: () => Promise<Reply>;
+}
+
+function publishes({ command }: QueuedCommand): boolean {
+  return command.flags.includes('pubsub');
+}

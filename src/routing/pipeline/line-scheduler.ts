@@ -1,0 +1,340 @@
+/**
+ * Runs the lines of all connections (pipeline-order.ts). A command with nothing before or behind it starts at once. Other
+ * lines start at the end of the tick, when their input has been read, and short ones share a batch.
+ *
+ * Invariant: an open line is in exactly one place: it runs, is ready, or follows a batch.
+ */
+
+import type { ClusterView } from '../../cluster/cluster-view.ts';
+import type { Member, MemberId } from '../../cluster/member.ts';
+import type { Reply } from '../../commands/reply.ts';
+import { isStorageError } from '../../engine/engine-error.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import type { BatchStyle } from '../../repl/batch/batch-message.ts';
+import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
+import type { ReplicaSet } from '../../repl/batch/batch-row.ts';
+import type { ChosenReplicas, ReplicaChoice } from '../../repl/batch/replica-choice.ts';
+import type { Client } from '../../dispatch/client.ts';
+import { TOLD } from '../../dispatch/observe/observer.ts';
+import type { Server } from '../../dispatch/server-state.ts';
+import type { RunDeps } from '../client-command.ts';
+import { type BatchPlan, chainLength, planBatch, type PlanView } from './batch-plan.ts';
+import type { ChainNode } from './chain-node.ts';
+import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
+import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
+import { CommandRunner } from './command-runner.ts';
+import { type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
+import { isScript } from '../local-transaction.ts';
+import { InFlight } from '../../repl/register/in-flight.ts';
+import { BusyRows } from './busy-rows.ts';
+import type { Order } from '../../dispatch/cluster/client-cluster.ts';
+
+/** A batch takes no further line once it has this many commands or keys. */
+const FULL_BATCH = 128;
+
+/** The most full batches that start in one tick, so that other nodes are answered in between. */
+const BATCHES_PER_TICK = 4;
+
+export interface LineSchedulerDeps {
+  readonly runs: RunDeps;
+  readonly server: Server;
+  readonly view: ClusterView;
+  /** Without it, no batch has claims. */
+  readonly proposer: BatchProposer | undefined;
+  readonly chain: ChainNode | undefined;
+  /** Runs commands as one transaction. Resolves to their replies, to one error for all, or to null if nothing ran. */
+  transact(client: Client, calls: readonly OrderedCommand[], isOneWrite: boolean): Promise<Reply>;
+}
+
+export class LineScheduler implements Lines, PlanView {
+  readonly runner: CommandRunner;
+  /** Counters for INFO. */
+  readonly counts = { batches: 0, batchedCommands: 0, chainedBatches: 0 };
+  private readonly deps: LineSchedulerDeps;
+  private readonly batchDeps: ClaimedBatchDeps | undefined;
+  private readonly chainDeps: ChainedBatchDeps | undefined;
+  private readonly pipelines = new WeakMap<Client, PipelineOrder>();
+  private readonly ready: Line[] = [];
+  /** The batches that still take lines in this tick. */
+  private filling: ClaimedBatch[] = [];
+  /** The rows that this node's batches have claimed exclusively. */
+  private readonly writing = new InFlight<RowName, ClaimedBatch>();
+  /** Those that they hold for reading. */
+  private readonly sharing = new InFlight<RowName, ClaimedBatch>();
+  private readonly busy = new BusyRows();
+  /** The rows that are too large even for a batch that only reads. */
+  private readonly unreadable = new BusyRows();
+  /** For this tick. */
+  private choice: ReplicaChoice | undefined = undefined;
+  /** The commands that may still start in this tick. A batch with claims and a transaction count as full. */
+  private room = 0;
+  private nowMs = 0;
+  private mayWrite = false;
+  private isUpgraded: boolean | undefined = undefined;
+
+  constructor(deps: LineSchedulerDeps) {
+    const { runs, server, view, proposer, chain } = deps;
+    this.deps = deps;
+    this.runner = new CommandRunner(runs);
+    const advance = (line: Line, count: number): void => this.advance(line, count);
+    this.chainDeps = chain && { runs, server, view, node: chain, advance };
+    this.batchDeps = proposer && {
+      runs,
+      server,
+      proposer,
+      runner: this.runner,
+      avoid: (row, batchMs, isForReads) =>
+        (isForReads ? this.unreadable : this.busy).note(row, batchMs, runs.coordinator.nowMs()),
+      advance,
+      released: (batch) => this.released(batch),
+    };
+  }
+
+  /** The number of batches with claims that have not ended. */
+  get pending(): number {
+    return this.deps.proposer?.pending ?? 0;
+  }
+
+  pipelineOf(client: Client): PipelineOrder {
+    let pipeline = this.pipelines.get(client);
+    if (pipeline === undefined) this.pipelines.set(client, (pipeline = new PipelineOrder()));
+    return pipeline;
+  }
+
+  add(call: OrderedCommand, order: Order): void {
+    const { cluster, connection } = call.client;
+    const pipeline = this.pipelineOf(call.client);
+    cluster.count++;
+    const earlier = pipeline.lineOf(call);
+    if (earlier !== undefined) {
+      earlier.waiting.push(new Queued(call));
+      return;
+    }
+    const line = pipeline.open(call, order);
+    if (connection.hasMoreInput === true ? call.batching !== 'none' : this.prefersBatch(call)) {
+      line.waiting.push(new Queued(call));
+      this.schedule(line);
+    } else {
+      line.alone = call;
+      call.begin(false);
+    }
+  }
+
+  remove(call: OrderedCommand): void {
+    const line = this.pipelineOf(call.client).lineOf(call);
+    call.client.cluster.count--;
+    if (line?.alone !== call) return;
+    line.alone = undefined;
+    this.resume(line);
+  }
+
+  /** A batch is the cheapest atomic read of several keys. And a command that ran alone would disturb the batches on its key. */
+  private prefersBatch(call: OrderedCommand): boolean {
+    const { row } = call;
+    return (row === undefined || call.prefersBatch === true || this.writing.has(row)) && call.batching === 'claims';
+  }
+
+  private advance(line: Line, count: number): void {
+    this.counts.batchedCommands += count;
+    line.waiting.splice(0, count);
+    this.resume(line);
+  }
+
+  private resume(line: Line): void {
+    line.hasYielded = false;
+    if (line.waiting.length > 0) this.schedule(line);
+    else line.pipeline.close(line);
+  }
+
+  private schedule(line: Line): void {
+    if (this.ready.push(line) === 1) this.deps.server.env.timers.atTickEnd(this.startReady);
+  }
+
+  private readonly startReady = (): void => {
+    const { runs, server, proposer } = this.deps;
+    const { ready } = this;
+    if (proposer?.isClosed === true) return;
+    this.nowMs = runs.coordinator.nowMs();
+    this.mayWrite = server.config.get('cluster-direct-changes') && runs.coordinator.mayBegin(this.nowMs);
+    this.isUpgraded = undefined;
+    this.choice = undefined;
+    this.room = BATCHES_PER_TICK * FULL_BATCH;
+    // A command that ends at once makes its line ready again, but that is for the next tick.
+    const { length } = ready;
+    let started = 0;
+    while (started < length && this.room > 0) this.start(ready[started++] as Line);
+    for (const batch of this.filling) this.propose(batch);
+    ready.splice(0, started);
+    if (ready.length > 0) server.env.timers.atTickEnd(this.startReady);
+  };
+
+  private start(line: Line): void {
+    const { call, isLocal } = line.waiting[0] as Queued;
+    if (isLocal) {
+      this.runLocal(line);
+      return;
+    }
+    const mayBeSingle = line.hasYielded || this.prefersBatch(call);
+    const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
+    if (mayBeBatch && this.startChain(line)) return;
+    const plan = mayBeBatch ? planBatch(line, this) : undefined;
+    if (plan?.kind === 'transaction' || plan?.kind === 'one-write') void this.transact(line, plan);
+    else if (
+      plan === undefined ||
+      plan.kind === 'alone' ||
+      (plan.count === 1 && !mayBeSingle) ||
+      !this.join(line, plan)
+    ) {
+      line.waiting.shift();
+      line.alone = call;
+      call.begin(true);
+    }
+  }
+
+  private runLocal(line: Line): void {
+    const count = line.waiting.findIndex(({ isLocal }) => !isLocal);
+    const front = line.waiting.splice(0, count < 0 ? line.waiting.length : count);
+    this.resume(line);
+    for (const { call } of front) call.end(null, 0);
+  }
+
+  /** Returns false if the front of the line must run in another way. */
+  private startChain(line: Line): boolean {
+    const { chainDeps } = this;
+    const { chains } = line;
+    if (chainDeps?.node.isOn !== true || !this.mayWrite || line.waiting[0]?.mayClaim !== true) return false;
+    const count = chains.isPaused ? 0 : chainLength(line);
+    if (count === 0 || !new ChainedBatch(chainDeps, line, count).start()) {
+      chains.note(!chains.isPaused);
+      return false;
+    }
+    this.counts.batches++;
+    this.counts.chainedBatches++;
+    this.room -= Math.min(count, FULL_BATCH);
+    return true;
+  }
+
+  // --- batches with claims -------------------------------------------------------------------------------------------
+
+  /** Returns false if the clock issues no ballots. */
+  private join(line: Line, { kind, count }: BatchPlan): boolean {
+    if (kind !== 'writes' && this.joinLate(line, count)) return true;
+    // Lines that need the rows of a running batch wait for it here, so that they can then share one batch.
+    const running = line.hasYielded
+      ? undefined
+      : (this.holderOf(this.writing, line, count) ??
+        (line.isCautious && kind !== 'writes' ? this.holderOf(this.sharing, line, count) : undefined));
+    if (running !== undefined) {
+      line.hasYielded = true;
+      running.followers.push(line);
+      return true;
+    }
+    // A direct batch could pass a busy coordinator by, which would then have to fetch the whole value.
+    const isThorough = line.isCautious || (kind === 'writes' && this.busy.suspects(line.waiting, this.nowMs));
+    const style = kind === 'writes' ? (isThorough ? 'hold' : 'direct') : this.styleOfReads(line, kind);
+    const choice = style === 'look' && !isThorough ? 'majority' : 'all';
+    const open = this.filling.find((each) => each.style === style && each.isThorough === isThorough);
+    let batch: ClaimedBatch;
+    try {
+      batch = open ?? new ClaimedBatch(this.batchDeps as ClaimedBatchDeps, style, isThorough);
+      batch.add(line, count, (row) => this.replicasOf(row)?.[choice] as ReplicaSet);
+    } catch (thrown) {
+      if (!isStorageError(thrown)) throw thrown;
+      return false;
+    }
+    if (open === undefined) this.filling.push(batch);
+    if (Math.max(batch.commands, batch.rows.length) >= FULL_BATCH) this.propose(batch);
+    return true;
+  }
+
+  /** Adds reads to a batch that is already claiming their rows, if there is one. */
+  private joinLate(line: Line, count: number): boolean {
+    const batch = this.holderOf(this.sharing, line, 1);
+    if (batch === undefined || batch.commands >= FULL_BATCH || !batch.takesLate(line.waiting.slice(0, count)))
+      return false;
+    batch.add(line, count, (row) => this.replicasOf(row)?.all as ReplicaSet);
+    return true;
+  }
+
+  /** A pause of a lease holds up the writes of other keys too, so it is only for a read that has failed without one. */
+  private styleOfReads({ isCautious, waiting }: Line, kind: BatchPlan['kind']): BatchStyle {
+    const needsClaims = isCautious && (kind === 'reads' || (waiting[0] as Queued).failures > 0);
+    if (!needsClaims || !this.mayWrite) return 'look';
+    if (this.deps.proposer?.mayShare === true) return 'share';
+    return kind === 'reads' ? 'hold' : 'look';
+  }
+
+  private holderOf(held: InFlight<RowName, ClaimedBatch>, { waiting }: Line, count: number): ClaimedBatch | undefined {
+    for (let i = 0; i < count && held.size > 0; i++) {
+      for (const row of (waiting[i] as Queued).rows) {
+        const batch = held.get(row);
+        if (batch !== undefined) return batch;
+      }
+    }
+    return undefined;
+  }
+
+  private propose(batch: ClaimedBatch): void {
+    this.filling = this.filling.filter((each) => each !== batch);
+    this.counts.batches++;
+    this.room -= FULL_BATCH;
+    for (const { row, ballot } of batch.rows) if (ballot !== undefined) this.writing.set(row, batch);
+    if (batch.style === 'share') for (const { row } of batch.rows) this.sharing.set(row, batch);
+    this.deps.proposer?.propose(batch);
+  }
+
+  private released(batch: ClaimedBatch): void {
+    const { writing, sharing } = this;
+    if (batch.style === 'share') for (const { row } of batch.rows) if (sharing.get(row) === batch) sharing.delete(row);
+    for (const { row, ballot } of batch.rows)
+      if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
+    for (const line of batch.followers) this.schedule(line);
+  }
+
+  private replicasOf(row: RowName): ChosenReplicas | null {
+    const { view, proposer } = this.deps;
+    return (this.choice ??= proposer?.chooseReplicas())?.of(view.replicas(slotOfRow(row))) ?? null;
+  }
+
+  // --- transactions --------------------------------------------------------------------------------------------------
+
+  private async transact(line: Line, { kind, count }: BatchPlan): Promise<void> {
+    const batch = line.waiting.slice(0, count);
+    const calls = batch.map(({ call }) => call);
+    this.counts.batches++;
+    this.room -= kind === 'one-write' ? count : FULL_BATCH;
+    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls, kind === 'one-write');
+    if (ran === null) for (const each of batch) each.mayTransact = false;
+    this.advance(line, ran === null ? 0 : count);
+    if (ran !== null)
+      for (const [i, call] of calls.entries()) call.end(Array.isArray(ran) ? (ran[i] as Reply) : ran, TOLD);
+  }
+
+  // --- PlanView ------------------------------------------------------------------------------------------------------
+
+  leaseholderOf(row: RowName): MemberId | undefined {
+    return this.deps.runs.routeView.leaseholderOf(slotOfRow(row));
+  }
+
+  mayClaim(row: RowName, writes: boolean): boolean {
+    return (!writes || this.mayWrite) && !this.unreadable.has(row, this.nowMs) && this.replicasOf(row) !== null;
+  }
+
+  isBusy(row: RowName): boolean {
+    return this.busy.has(row, this.nowMs);
+  }
+
+  mayTransact({ call, rows, isLocal, needsTransaction }: Queued): boolean {
+    const { runs, server, view, proposer } = this.deps;
+    const { client, command } = call;
+    if (call.hasTrait?.('ASKS_WHOLE') === true) return false;
+    if (isScript(command) || isLocal) return true;
+    if (call.group !== undefined && needsTransaction && proposer?.mayShare !== true) return false;
+    // A transaction applies policies and seals linked keys only at its end, and does not record its reads in a session.
+    if (!runs.levels.storesAsWritten || server.keyspace.linkedKeys.isOn || client.cluster.hasToken) return false;
+    // It may be forwarded to any member that is up.
+    const knows = ({ id }: Member): boolean => !view.isHealthy(id) || view.supports(id, 'claims');
+    this.isUpgraded ??= view.topology?.members.every(knows) === true;
+    return this.isUpgraded && rows.every((row) => this.replicasOf(row) !== null);
+  }
+}

@@ -1,0 +1,382 @@
+/**
+ * Runs a transaction at the node that `route` chooses: forwards it there, or runs it here. It also serves transactions
+ * that other nodes have forwarded.
+ */
+
+import type { Answer } from '../cluster/bus.ts';
+import { DamagedError } from '../util/byte-cursor.ts';
+import type { MemberId } from '../cluster/member.ts';
+import { type Level, levelText } from '../repl/coordinator/level.ts';
+import type { TrackedRequest } from '../repl/forwarding/tracked-request.ts';
+import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
+import { MAX_ROWS } from '../repl/transactions/transaction.ts';
+import type { TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
+import type { Version } from '../keyspace/versions/version.ts';
+import type { RowMark } from '../keyspace/rows/row.ts';
+import type { AnyCommand as Command, Client } from '../dispatch/client.ts';
+import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
+import type { Beyond } from '../dispatch/cluster/cluster-levels.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
+import {
+  type Failure,
+  failureText,
+  notEverywhere,
+  TOO_LARGE_TO_READ,
+  TOO_MANY_KEYS,
+  TOO_MANY_ROUNDS,
+  UNCERTAIN,
+} from '../commands/errors-cluster.ts';
+import { type ForwardedCommand, outcomeOf } from './codecs/forward-codec.ts';
+import {
+  decodeTransaction,
+  encodeTransaction,
+  isForwardable,
+  type MarkedRows,
+  readTransactionReply,
+  type TransactionReply,
+} from './codecs/transaction-codec.ts';
+import { isRestricted } from '../dispatch/acl/key-access.ts';
+import { standInFor } from '../dispatch/no-connection.ts';
+import { asksForParts } from './large-values.ts';
+import { isScript, LocalTransaction, type LocalTransactionOptions } from './local-transaction.ts';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../commands/reply.ts';
+import { discardStreams } from '../commands/streamed-bulk.ts';
+import type { RowCommand } from './row-handler.ts';
+import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
+import { ServedTransaction } from './served-transaction.ts';
+import type { SentScripts } from './sent-scripts.ts';
+import type { Server } from '../dispatch/server-state.ts';
+import { route, type TransactionWrite } from './route.ts';
+import { UNKNOWN_COMMAND } from '../repl/forwarding/forward.ts';
+
+export const NO_MARKS: readonly RowMark[] = [];
+
+const NOTHING: ReadonlyMap<RowName, Version> = new Map();
+
+/** Looks commands up in the command table. Returns undefined if one of them is unknown. */
+type Resolve = (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined;
+
+type Lacked = TransactionRun['lacked'];
+
+/** A transaction of one of this node's clients. */
+interface Request {
+  readonly client: Client;
+  readonly rows: MarkedRows;
+  readonly calls: readonly RowCommand[];
+  readonly deadlineMs: number;
+  /** Set if the commands are known to need values that are too large for a message (large-values.ts). */
+  readonly isInParts?: boolean;
+  /**
+   * Set if the commands are a transaction only to save round trips. It then ends without effect rather than fetch a large
+   * value, make a long read, or let one command's failure affect another.
+   */
+  readonly isOptional?: boolean;
+  /** Set if some of those commands were a MULTI on several keys, which counts as demand for a lease. */
+  readonly hasExec?: boolean;
+}
+
+export interface TransactionRunnerDeps {
+  readonly runs: SeveralRowsDeps;
+  readonly server: Server;
+  readonly keyspace: ClusterKeyspace;
+  readonly roaming: RoamingScripts;
+  readonly sent: SentScripts;
+}
+
+export class TransactionRunner {
+  private readonly runs: SeveralRowsDeps;
+  private readonly server: Server;
+  private readonly keyspace: ClusterKeyspace;
+  private readonly roaming: RoamingScripts;
+  private readonly sent: SentScripts;
+
+  constructor(deps: TransactionRunnerDeps) {
+    this.runs = deps.runs;
+    this.server = deps.server;
+    this.keyspace = deps.keyspace;
+    this.roaming = deps.roaming;
+    this.sent = deps.sent;
+  }
+
+  /**
+   * Runs commands on several keys atomically. Returns their replies, a null array if a watched key has changed, or an
+   * error.
+   */
+  async transact(
+    client: Client,
+    rows: MarkedRows,
+    calls: readonly RowCommand[],
+    beyond: Beyond,
+    isInParts = false,
+  ): Promise<Reply> {
+    const deadlineMs = this.runs.deadlineMs();
+    const { reply, written, wasInParts } = await this.run({ client, rows, calls, deadlineMs, isInParts });
+    return this.confirmed(reply, written.keys(), beyond, wasInParts ? this.runs.deadlineMs() : deadlineMs);
+  }
+
+  /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
+  async run(request: Request): Promise<TransactionReply & { readonly wasInParts?: boolean }> {
+    const { client, calls } = request;
+    const { writes } = this.runs;
+    // A backup waits for the writes in flight (features/backups/backups.ts), but not for transactions that only read.
+    const isWrite = !this.onlyReads(calls);
+    if (isWrite) {
+      writes.transactions++;
+      writes.underWay++;
+    }
+    try {
+      const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
+      const routed = isLarge ? undefined : await this.runRouted(request);
+      const done =
+        routed !== undefined && (request.isOptional === true || !needsParts(routed))
+          ? routed
+          : await this.runInParts(request);
+      for (const [row, version] of done.written) client.cluster.noteCommit(row, version);
+      return done;
+    } finally {
+      if (isWrite) writes.underWay--;
+    }
+  }
+
+  private async runRouted(request: Request): Promise<TransactionReply> {
+    const write = transactionWrite(request.client, request.rows, request.calls);
+    if (request.isOptional === true) return await this.followRoute(write, request);
+    let missingRow: RowName | undefined;
+    const lacked = (row: RowName): void => {
+      missingRow = row;
+    };
+    const done = await this.followRoute(write, request, write.isForwardable ? lacked : undefined);
+    // If `missingRow` is set, the attempt stopped without effect, because this node has no copy of that large
+    // collection. Route the transaction again, to a node that has a copy.
+    return missingRow === undefined ? done : await this.followRoute({ ...write, missingRow }, request);
+  }
+
+  /**
+   * Runs the transaction at this node, and lets it fetch and upload values that are too large for one message. It gets
+   * a new deadline, because the attempt that found those values may have been slow.
+   */
+  private async runInParts({ client, rows, calls }: Request): Promise<TransactionReply & { wasInParts: true }> {
+    const done = await this.transactHere(client, rows, calls, this.runs.deadlineMs(), { isInParts: true });
+    return { ...done, wasInParts: true };
+  }
+
+  onlyReads(calls: readonly RowCommand[]): boolean {
+    return calls.every((call) => this.runs.onlyReads(call));
+  }
+
+  /**
+   * Routes the transaction, and runs it here or forwards it. The paths `lease` and `two-phase-commit` need no separate
+   * handling. The chosen node runs the transaction under its lease if it holds one when the transaction arrives, and by
+   * two-phase commit otherwise (`Transactions.run`).
+   */
+  private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
+    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
+    const { forwardTo } = route(write, this.runs.routeView);
+    if (forwardTo === undefined)
+      return this.transactHere(client, rows, calls, deadlineMs, { lacked, isOptional, hasExec });
+    return this.forward(forwardTo, write.missingRow ?? firstRowOf(rows), request);
+  }
+
+  /**
+   * Waits until each written key is on as many replicas as its consistency level requires, then returns the reply. On
+   * timeout, returns an error which says that the keys were written, but not to enough replicas.
+   */
+  async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
+    const { levelRunner, transactions } = this.runs;
+    const wanting: { row: RowName; level: Level }[] = [];
+    for (const row of rows) {
+      const level = beyond(row);
+      if (level !== undefined) wanting.push({ row, level });
+    }
+    if (wanting.length === 0) return reply;
+    const missing = await Promise.all(
+      wanting.map(async ({ row, level }) => {
+        const version = await transactions.appliedVersion(row, deadlineMs);
+        if (version === undefined) return level;
+        const isConfirmed = await new Promise<boolean>((resolve) => {
+          levelRunner.confirm(row, level, version, deadlineMs, resolve);
+        });
+        return isConfirmed ? undefined : level;
+      }),
+    );
+    const level = missing.find((each) => each !== undefined);
+    if (level === undefined) return reply;
+    discardStreams(reply);
+    return new ErrorReply(notEverywhere(levelText(level)));
+  }
+
+  /**
+   * Forwards the transaction to `target`. If `target` does not start it, the forwarder tries the other replicas of
+   * `row`.
+   */
+  private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
+    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
+    const { forwarder, coordinator } = this.runs;
+    const commands = this.sent.callsFor(target, calls);
+    const leftMs = deadlineMs - coordinator.nowMs();
+    const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
+    const payload = encodeTransaction({
+      isResp3: client.protocol === 3,
+      leftMs,
+      learner,
+      rows,
+      commands,
+      isOptional,
+      hasExec,
+    });
+    const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
+    return new Promise((resolve, reject) => {
+      const failed = (reason: Failure): void =>
+        resolve({ reply: new ErrorReply(failureText(reason)), written: NOTHING });
+      const answered = (bytes: Uint8Array, start: number, end: number): void => {
+        const outcome = outcomeOf(bytes, start, end);
+        if (outcome.kind !== 'done') {
+          failed(outcome.kind);
+          return;
+        }
+        try {
+          const done = readTransactionReply(outcome.reply);
+          const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.reply);
+          // A node that runs an earlier release may report even a read-only transaction as uncertain. Such a
+          // transaction is safe to send again.
+          const isUnread = recovery === 'read' && done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
+          if (isUnread && coordinator.nowMs() >= deadlineMs) {
+            failed('no-quorum');
+            return;
+          }
+          if (isMissing || isUnread) {
+            resolve(this.forward(target, row, request));
+            return;
+          }
+          this.sent.ran(target, calls, done.reply);
+          resolve(done);
+        } catch (thrown) {
+          if (thrown instanceof DamagedError) failed('uncertain');
+          else reject(thrown);
+        }
+      };
+      const runHere = (): void => {
+        this.transactHere(client, rows, calls, deadlineMs, { isOptional, hasExec }).then(resolve, reject);
+      };
+      const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
+      forwarder.forward(target, row, payload, task, deadlineMs);
+    });
+  }
+
+  /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
+  serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
+    const { isResp3, leftMs, learner, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
+    const calls = resolve(commands);
+    if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
+    const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
+    const { coordinator, forwarder } = this.runs;
+    const { outcomes } = forwarder;
+    const deadlineMs = coordinator.nowMs() + leftMs;
+    const told = new ServedTransaction({
+      coordinator,
+      outcomes,
+      tracked,
+      firstRow: firstRowOf(rows),
+      learner,
+      answer,
+      deadlineMs,
+      view: this.runs.routeView,
+    });
+    if (!told.mayRun()) {
+      told.postpone();
+      return;
+    }
+    const run = async (): Promise<void> => {
+      // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
+      await this.server.scripts.exchange.bring(calls);
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional, hasExec });
+      // The notice goes first, so that the sender has it before its client sends the next transaction.
+      if (told.usesLocks && tracked !== undefined) this.runs.transactions.redirect(tracked.origin, [...rows.keys()]);
+      told.end(done);
+    };
+    void run();
+  }
+
+  /**
+   * Runs a transaction at this node. `told` is set if another node forwarded it. `lacked` is called, and nothing is
+   * written, if the transaction needs a large collection that this node lacks.
+   */
+  private async transactHere(
+    client: Client,
+    rows: MarkedRows,
+    calls: readonly RowCommand[],
+    deadlineMs: number,
+    { told, lacked, isInParts = false, isOptional = false, hasExec = false }: Partial<LocalTransactionOptions>,
+  ): Promise<TransactionReply> {
+    if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+    if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
+    const { roaming } = this;
+    const local = new LocalTransaction({
+      deps: this.runs,
+      roaming,
+      client,
+      calls,
+      deadlineMs,
+      told,
+      lacked: isOptional ? () => undefined : lacked,
+      isInParts,
+      isOptional,
+      hasExec,
+    });
+    const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
+      const ended = await local.run(rows);
+      // If a script has queried a whole database and still lacks keys, retry with all keys that the query returned.
+      // Otherwise the script would discover those keys one at a time, and restart for each.
+      return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
+    });
+    client.wholeAnswers = undefined;
+    switch (outcome) {
+      case 'committed':
+        if (told !== undefined) told.isCommitted = true;
+        this.server.keyspace.changes += local.last.changed.size;
+        this.server.notify.publish(local.last.notes);
+        return local.reply();
+      case 'stale':
+        return { reply: NULL_ARRAY, written: NOTHING };
+      case 'rows':
+        return { reply: new ErrorReply(TOO_MANY_ROUNDS), written: NOTHING };
+      case 'too-many':
+        return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+      default:
+        return { reply: new ErrorReply(failureText(outcome)), written: NOTHING };
+    }
+  }
+}
+
+/** Whether the transaction had no effect, because it reads or writes a value that is too large for a message. */
+function needsParts({ reply, written }: TransactionReply): boolean {
+  if (reply instanceof ErrorReply) return reply.message === TOO_LARGE_TO_READ;
+  return written.size === 0 && Array.isArray(reply) && asksForParts(reply[0] as Reply | undefined);
+}
+
+/** Describes a transaction for `route`. */
+export function transactionWrite(client: Client, rows: MarkedRows, calls: readonly RowCommand[]): TransactionWrite {
+  const mayForward = isForwardable(rows, calls.length) && !mustRunHere(client, calls);
+  return { kind: 'transaction', rows: [...rows.keys()], isForwardable: mayForward, missingRow: undefined };
+}
+
+/**
+ * Whether the calls must run at this node. That is true for FCALL, and for a script whose client has ACL restrictions,
+ * because only this node is known to have the function library or the ACL user.
+ */
+export function mustRunHere(client: Client, calls: readonly RowCommand[]): boolean {
+  return calls.some(({ command }) => callsFunctions(command) || (isRestricted(client) && isScript(command)));
+}
+
+function firstRowOf(rows: MarkedRows): RowName {
+  return rows.keys().next().value as RowName;
+}
+
+export function unmarked(row: RowName): [RowName, readonly RowMark[]] {
+  return [row, NO_MARKS];
+}
+
+/** Whether the command is FCALL or FCALL_RO. */
+export function callsFunctions({ runs }: Command): boolean {
+  return runs === 'function';
+}

@@ -1,0 +1,218 @@
+/**
+ * Writes and reads binary formats: big-endian numbers, and length-prefixed texts and byte strings. The reader throws
+ * `DamagedError` instead of reading past the end, and never allocates more than the input holds.
+ */
+
+import { assert } from './assert.ts';
+import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from './bytes.ts';
+import { recurringText } from './recurring-text.ts';
+import { readU16, readU32, writeU16, writeU32, readU64 } from './big-endian.ts';
+
+/** The bytes do not follow their format: they are corrupt, or their sender speaks another protocol. */
+export class DamagedError extends Error {
+  override readonly name = 'DamagedError';
+  readonly code = 'damaged';
+}
+
+/** Largest buffer that a writer keeps when it is cleared. */
+const MAX_KEPT_BYTES = 64 * 1024;
+
+const FIRST_BYTES = 256;
+
+const doubleBytes = new Uint8Array(8);
+const double = new DataView(doubleBytes.buffer);
+
+export class ByteWriter {
+  private bytes: Uint8Array;
+  private end = 0;
+
+  /** `capacity` is the room to begin with, in bytes. */
+  constructor(capacity = FIRST_BYTES) {
+    this.bytes = pooledBytes(capacity);
+  }
+
+  get length(): number {
+    return this.end;
+  }
+
+  /** Starts over in the same buffer, unless that has become unusually large. */
+  clear(): this {
+    if (this.bytes.length > MAX_KEPT_BYTES) {
+      this.bytes = pooledBytes(FIRST_BYTES);
+    }
+    this.end = 0;
+    return this;
+  }
+
+  /** Starts over in the same buffer, however large it is. */
+  rewind(): this {
+    this.end = 0;
+    return this;
+  }
+
+  u8(value: number): this {
+    this.reserve(1);
+    this.bytes[this.end] = value;
+    this.end += 1;
+    return this;
+  }
+
+  u16(value: number): this {
+    this.reserve(2);
+    writeU16(this.bytes, this.end, value);
+    this.end += 2;
+    return this;
+  }
+
+  u32(value: number): this {
+    this.reserve(4);
+    writeU32(this.bytes, this.end, value);
+    this.end += 4;
+    return this;
+  }
+
+  /** A safe integer ≥ 0 as u64. */
+  u64(value: number): this {
+    assert(Number.isSafeInteger(value) && value >= 0, 'a safe integer');
+    return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
+  }
+
+  i64(value: bigint): this {
+    double.setBigInt64(0, value);
+    return this.raw(doubleBytes);
+  }
+
+  f64(value: number): this {
+    double.setFloat64(0, value);
+    return this.raw(doubleBytes);
+  }
+
+  raw(value: Bytes, start = 0, end = value.length): this {
+    this.reserve(end - start);
+    this.end = copyInto(this.bytes, this.end, value, start, end);
+    return this;
+  }
+
+  /** UTF-8 after a length of one byte. Requires: at most 255 bytes. */
+  text(value: string): this {
+    const length = Buffer.byteLength(value);
+    assert(length <= 0xff, 'a text of at most 255 bytes');
+    if (length !== value.length) return this.u8(length).raw(utf8(value));
+    // ASCII needs no encoder, which would allocate an array for each of the many names in gossip.
+    this.u8(length).reserve(length);
+    this.end = writeLatin1(this.bytes, this.end, value);
+    return this;
+  }
+
+  /** Bytes after a length of four bytes. */
+  block(value: Bytes, start = 0, end = value.length): this {
+    return this.u32(end - start).raw(value, start, end);
+  }
+
+  /** Writes a latin1 string after a length of four bytes. */
+  name(value: string): this {
+    this.u32(value.length).reserve(value.length);
+    this.end = writeLatin1(this.bytes, this.end, value);
+    return this;
+  }
+
+  /** Overwrites four bytes that were written before. */
+  patchU32(at: number, value: number): void {
+    assert(at + 4 <= this.end, 'only written bytes are patched');
+    writeU32(this.bytes, at, value);
+  }
+
+  /** Returns a view of the written bytes, which is valid until the next write. */
+  written(from = 0): Uint8Array {
+    return this.bytes.subarray(from, this.end);
+  }
+
+  finish(): Uint8Array {
+    return this.bytes.slice(0, this.end);
+  }
+
+  private reserve(count: number): void {
+    if (this.end + count <= this.bytes.length) return;
+    const larger = pooledBytes(Math.max(this.bytes.length * 2, this.end + count));
+    larger.set(this.bytes.subarray(0, this.end));
+    this.bytes = larger;
+  }
+}
+
+export class ByteReader {
+  private readonly bytes: Uint8Array;
+  private at: number;
+  private readonly end: number;
+
+  constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
+    this.bytes = bytes;
+    this.at = start;
+    this.end = end;
+  }
+
+  get left(): number {
+    return this.end - this.at;
+  }
+
+  u8(): number {
+    return this.bytes[this.take(1)] as number;
+  }
+
+  u16(): number {
+    return readU16(this.bytes, this.take(2));
+  }
+
+  u32(): number {
+    return readU32(this.bytes, this.take(4));
+  }
+
+  /** A u64, which must be a safe integer. */
+  u64(): number {
+    const value = readU64(this.bytes, this.take(8));
+    if (!Number.isSafeInteger(value)) throw new DamagedError('a number above 2^53');
+    return value;
+  }
+
+  i64(): bigint {
+    return (BigInt(this.u32() | 0) << 32n) | BigInt(this.u32());
+  }
+
+  f64(): number {
+    double.setUint32(0, this.u32());
+    double.setUint32(4, this.u32());
+    return double.getFloat64(0);
+  }
+
+  /** Returns a view of the next bytes, not a copy. */
+  raw(length: number): Uint8Array {
+    const from = this.take(length);
+    return this.bytes.subarray(from, from + length);
+  }
+
+  text(): string {
+    return textOf(this.raw(this.u8()));
+  }
+
+  block(): Uint8Array {
+    return this.raw(this.u32());
+  }
+
+  /** Reads a latin1 string after a length of four bytes. */
+  name(): string {
+    const from = this.take(this.u32());
+    return recurringText(this.bytes, from, this.at);
+  }
+
+  /** Throws unless everything was read. */
+  finish(): void {
+    if (this.left !== 0) throw new DamagedError(`${this.left} bytes too many`);
+  }
+
+  /** Skips `count` bytes and returns their offset. */
+  take(count: number): number {
+    if (count > this.left) throw new DamagedError(`${count} bytes wanted, ${this.left} left`);
+    const from = this.at;
+    this.at += count;
+    return from;
+  }
+}

@@ -1,0 +1,50 @@
+/** Shows the cluster to CLUSTER and the other commands that describe or change it (dispatch/cluster/). */
+
+import type { Timer } from '../env/env.ts';
+import { defineClusterModule } from '../kernel/module.ts';
+import { ClusterFacade } from '../dispatch/cluster/cluster-facade.ts';
+import { followLayouts } from '../dispatch/cluster/shard.ts';
+import { CLUSTER_FACADE } from '../dispatch/node-services.ts';
+import { announceSwitches } from '../admin/sentinel.ts';
+import { handoffModule } from './handoff.ts';
+import { movesModule } from './moves/module.ts';
+import { replicaModule } from './replica.ts';
+import { shardReachModule } from './shard-reach/module.ts';
+import { topologyModule } from './topology/module.ts';
+
+export const clusterFacadeModule = defineClusterModule({
+  name: 'cluster-facade',
+  needs: {
+    replica: replicaModule,
+    handoff: handoffModule,
+    topology: topologyModule,
+    moves: movesModule,
+    shardReach: shardReachModule,
+  },
+  create({ env, server, hooks, bus, keeper, membership }, needs) {
+    const { joining, register, centres } = needs.topology;
+    const facade = new ClusterFacade({
+      env,
+      bus,
+      keeper,
+      membership,
+      joining,
+      register,
+      centres,
+      rebalance: needs.moves.rebalance,
+      leaving: needs.handoff.leaving,
+      version: server.version,
+      ports: () => needs.shardReach.reach.told(),
+      isRecovering: needs.replica.isRecovering,
+    });
+    hooks.provide(CLUSTER_FACADE, facade);
+    followLayouts(facade);
+    let switches: Timer | undefined;
+    return {
+      ready() {
+        switches = announceSwitches(server);
+      },
+      drain: () => switches?.cancel(),
+    };
+  },
+});

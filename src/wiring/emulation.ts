@@ -1,0 +1,33 @@
+/** Under `emulate-standalone`, hides the cluster from clients that probe for one, and fails health checks without a majority. */
+
+import { NO_CLUSTER } from '../commands/errors-cluster.ts';
+import { ErrorReply } from '../commands/reply.ts';
+import { defineModule } from '../kernel/module.ts';
+import { isEmulatedFor, LOADING } from '../dispatch/emulation.ts';
+
+const PROBES: ReadonlySet<string> = new Set(['info', 'nodes', 'shards', 'slots']);
+
+export const emulationModule = defineModule({
+  name: 'emulation',
+  create({ config, cluster }) {
+    let isOn = false;
+    config.follow('emulate-standalone', (value) => {
+      isOn = value;
+    });
+    // Members are counted rather than slots, or the loss of a few slots would take every node out of service.
+    const lacksMajority = (): boolean => {
+      if (cluster === undefined) return false;
+      const { keeper } = cluster;
+      const members = keeper.topology?.members ?? [];
+      return 2 * members.filter(({ id }) => keeper.isHealthy(id)).length <= members.length;
+    };
+    return {
+      gate(client, { name, doc }) {
+        if (!isOn || !isEmulatedFor(client, config)) return undefined;
+        if (doc.group === 'cluster' && PROBES.has(name)) return new ErrorReply(NO_CLUSTER);
+        return name === 'ping' && lacksMajority() ? LOADING : undefined;
+      },
+      whyNotReady: () => (isOn && lacksMajority() ? 'the node reaches no majority of the members' : undefined),
+    };
+  },
+});

@@ -1,0 +1,71 @@
+/**
+ * Tells other nodes about the rows that this replica writes (repl/feeds/): those on which their clients are blocked,
+ * and all of them for CLIENT TRACKING.
+ */
+
+import { monotonicMs } from '../env/env.ts';
+import { defineClusterModule } from '../kernel/module.ts';
+import type { RowType } from '../keyspace/rows/head.ts';
+import { keyOfHead } from '../keyspace/rows/row-key.ts';
+import type { RowName } from '../keyspace/rows/row-name.ts';
+import { FOLLOW, ROWS_WRITTEN, ChangeFeed } from '../repl/feeds/invalidation-feed.ts';
+import { ChangeFollower } from '../repl/feeds/invalidation-follower.ts';
+import { WANT_ROWS, ROW_CHANGED, CHECK_ROWS, RowInterest } from '../repl/feeds/row-interest.ts';
+import { SHARED_CHANGES } from '../dispatch/pubsub/tracking-feed.ts';
+
+export const feedsModule = defineClusterModule({
+  name: 'feeds',
+  methods: [WANT_ROWS, ROW_CHANGED, CHECK_ROWS, FOLLOW, ROWS_WRITTEN],
+  create({ env, identity, state, server, hooks, peers, keeper }) {
+    const { timers } = env;
+    const nowMs = (): number => monotonicMs(env.clock);
+    const heard = (row: RowName, type: RowType): void => server.blocked.shared?.heard(row, type);
+    const interest = new RowInterest({
+      get self() {
+        return keeper.self;
+      },
+      replicas: (slot) => keeper.replicas(slot),
+      nowMs,
+      peers,
+      heard,
+    });
+    state.listen(interest);
+    const feed: ChangeFeed = new ChangeFeed({
+      timers,
+      nowMs,
+      peers,
+      newFeed: () => identity.hlc.next(),
+      tellSelf: (row, version) => follower.onOwn(row, version),
+    });
+    const follower = new ChangeFollower({
+      jobs: env.jobs,
+      timers,
+      nowMs,
+      peers,
+      members: () =>
+        (keeper.topology?.members ?? []).filter(({ id }) => id !== keeper.self).map(({ id }) => keeper.nameOf(id)),
+      followSelf: (follows) => feed.followSelf(follows),
+      changed: (row) => server.tracking.changed(keyOfHead(Buffer.from(row, 'latin1')), undefined),
+      anyChanged: () => server.tracking.anyChanged(),
+    });
+    hooks.provide(SHARED_CHANGES, {
+      get isShared() {
+        return keeper.isShared;
+      },
+      start: () => follower.start(),
+      stop: () => follower.stop(),
+    });
+    // Once other nodes can write rows, tracking clients need subscriptions there.
+    keeper.onTopology(() => {
+      if (keeper.isShared && server.tracking.isActive) void follower.start();
+    });
+    peers.hear(WANT_ROWS, (wanted, from) => interest.onWant(from, wanted));
+    peers.hear(ROW_CHANGED, ({ row, type }) => heard(row, type));
+    peers.serve(CHECK_ROWS, (sent, { from }) =>
+      interest.onCheck(from === peers.self ? undefined : from, sent, state.locked.select(() => true).keys()),
+    );
+    peers.serve(FOLLOW, (durationMs, { from }) => feed.onFollow(from, durationMs));
+    peers.hear(ROWS_WRITTEN, (written, from) => follower.onWritten(from, written));
+    return { interest, feed, stop: () => follower.stop() };
+  },
+});

@@ -1,0 +1,78 @@
+/**
+ * Brings the resident memory of the process back when it exceeds the budget. The limits of the caches cannot ensure that
+ * alone: garbage, the free lists of malloc, and the memory of requests all come on top.
+ *
+ * The remedies are tried in the order of their cost to clients: malloc returns its free memory, the garbage is collected,
+ * and the caches of the engine shrink by what is still too much. They grow again when there is room.
+ */
+
+import { type Clock, monotonicMs } from '../../env/env.ts';
+import type { Machine } from '../../dispatch/machine.ts';
+
+export const GOVERNOR_INTERVAL_MS = 100;
+
+/** A full garbage collection stops all clients, so it is forced only above this multiple of the budget. */
+const COLLECT_ABOVE = 1.1;
+
+/** Within the budget, the caches grow by this part of their planned size in each check. */
+const GROWTH = 0.01;
+
+/** Smaller caches would save little and slow down every read. */
+const MIN_CACHE_PART = 0.25;
+
+/** A remedy waits this many times as long as it took, so that it delays too few requests to show in their p99. */
+const PAUSE_FACTOR = 200;
+
+export interface GovernorOptions {
+  readonly machine: Pick<Machine, 'memory' | 'collect' | 'trim'>;
+  readonly clock: Pick<Clock, 'monotonicUs'>;
+  readonly budgetBytes: number;
+  /** The planned size of the caches that `scaleCaches` limits to a part of it. */
+  readonly cacheBytes: number;
+  scaleCaches(part: number): void;
+}
+
+export class MemoryGovernor {
+  readonly #options: GovernorOptions;
+  #cachePart = 1;
+  readonly #notBeforeMs = { trim: 0, collect: 0 };
+
+  constructor(options: GovernorOptions) {
+    this.#options = options;
+  }
+
+  check(): void {
+    const { budgetBytes, cacheBytes } = this.#options;
+    if (this.#usage() <= 1) {
+      this.#scale(this.#cachePart + GROWTH);
+      return;
+    }
+    this.#apply('trim');
+    if (this.#usage() <= COLLECT_ABOVE || !this.#apply('collect')) return;
+    this.#options.machine.trim();
+    const excessBytes = (this.#usage() - 1) * budgetBytes;
+    if (excessBytes > 0) this.#scale(this.#cachePart - excessBytes / cacheBytes);
+  }
+
+  /** The resident memory as a multiple of the budget. */
+  #usage(): number {
+    return this.#options.machine.memory().residentBytes / this.#options.budgetBytes;
+  }
+
+  /** Returns false if the remedy was used too recently. */
+  #apply(remedy: 'trim' | 'collect'): boolean {
+    const { machine, clock } = this.#options;
+    const startMs = monotonicMs(clock);
+    if (startMs < this.#notBeforeMs[remedy]) return false;
+    machine[remedy]();
+    this.#notBeforeMs[remedy] = startMs + PAUSE_FACTOR * (monotonicMs(clock) - startMs);
+    return true;
+  }
+
+  #scale(wanted: number): void {
+    const part = Math.min(1, Math.max(MIN_CACHE_PART, wanted));
+    if (part === this.#cachePart) return;
+    this.#cachePart = part;
+    this.#options.scaleCaches(part);
+  }
+}

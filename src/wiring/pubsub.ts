@@ -1,0 +1,69 @@
+/** Delivers pub/sub messages across the cluster, to the nodes that have a subscriber (dispatch/pubsub/). */
+
+import { PING } from '../cluster/bus-messages.ts';
+import { DELAYED_MS, DIAL_ROUND_TRIPS } from '../cluster/bus-silence.ts';
+import type { CallOptions } from '../cluster/peers.ts';
+import type { NodeName } from '../cluster/swim-message.ts';
+import type { Topology } from '../cluster/topology.ts';
+import { monotonicMs } from '../env/env.ts';
+import { defineClusterModule } from '../kernel/module.ts';
+import { PUBLISH, PUBSUB_ROUTES, PUBSUB_FOLLOWERS } from '../dispatch/pubsub/pubsub-feed.ts';
+import { PubSubFollowers } from '../dispatch/pubsub/pubsub-followers.ts';
+import { INTEREST_FOLLOW, INTEREST } from '../dispatch/pubsub/pubsub-interest.ts';
+import { PubSubRoutes } from '../dispatch/pubsub/pubsub-routes.ts';
+import { SURVEY_NAMES, SURVEY_COUNTS, serveSurveys } from '../dispatch/pubsub/pubsub-survey.ts';
+
+/** A follower that is silent for this long has noticed its own pause, or the silence of a neighbour. */
+const INTEREST_TIMEOUT_MS = 2 * DELAYED_MS;
+
+export const pubsubModule = defineClusterModule({
+  name: 'pubsub',
+  methods: [PUBLISH, INTEREST_FOLLOW, INTEREST, SURVEY_NAMES, SURVEY_COUNTS],
+  create({ env, server, hooks, peers, bus, keeper }) {
+    const { pubsub } = server;
+    const { topics } = pubsub;
+    const othersIn = (topology: Topology | undefined): NodeName[] =>
+      (topology?.members ?? []).flatMap(({ id, identity }) => (id === keeper.self ? [] : [identity]));
+    let members = othersIn(keeper.topology);
+    const patiently = (): CallOptions => ({ timeoutMs: INTEREST_TIMEOUT_MS + DIAL_ROUND_TRIPS * keeper.remoteRttMs() });
+    const routes = new PubSubRoutes({
+      members: () => members,
+      mayFollow: (member) => bus.isHealthy(member) && bus.capabilitiesOf(member)?.has('pubsub-interest') === true,
+      ask: (member, serial) => peers.ask(member, INTEREST_FOLLOW, serial, patiently()),
+      publish: (member, payload) => peers.tell(member, PUBLISH, payload),
+      pauses: () => bus.pauses,
+      nowMs: () => monotonicMs(env.clock),
+      newSerial: () => Math.floor(env.random.next() * 2 ** 32),
+    });
+    const followers = new PubSubFollowers({
+      timers: env.timers,
+      topics,
+      isHealthy: (member) => bus.isHealthy(member),
+      meetAll: () =>
+        members.filter((name) => !bus.hasMet(name)).map((name) => peers.ask(name, PING, null, patiently())),
+      ask: (member, changes) => peers.ask(member, INTEREST, changes, patiently()),
+    });
+    hooks.provide(PUBSUB_ROUTES, routes);
+    hooks.provide(PUBSUB_FOLLOWERS, followers);
+    topics.onChange.listen((kind, name, isAdded) => followers.changed(kind, name, isAdded));
+    bus.onHealth((name) => routes.forget(name));
+    keeper.onTopology((next) => {
+      const before = members;
+      members = othersIn(next);
+      const staying = new Set(members);
+      for (const member of before) {
+        if (staying.has(member)) continue;
+        routes.forget(member);
+        followers.forget(member);
+      }
+    });
+    peers.serve(INTEREST_FOLLOW, (serial, { from }) => {
+      followers.add(from, serial);
+      return null;
+    });
+    peers.serve(INTEREST, (changes, { from }) => routes.take(from, changes));
+    peers.hear(PUBLISH, (payload) => pubsub.arrived(payload));
+    serveSurveys(peers, topics);
+    return { stop: () => followers.close() };
+  },
+});
