@@ -8,7 +8,7 @@ import { memberModule } from '../wiring/member/module.ts';
 import { TRANSFER_CONTROL } from '../dispatch/node-services.ts';
 
 import { DirectiveCheck, FOLLOWER_DEFAULTS } from './follow/directives.ts';
-import { Transfer } from './follow/replica-of.ts';
+import { ReplicaOf } from './follow/replica-of.ts';
 
 export const transferModule = defineModule({
   name: 'transfer',
@@ -16,7 +16,7 @@ export const transferModule = defineModule({
   methods: [FOLLOWER_DEFAULTS],
   create({ env, config, server, dispatcher, hooks, peers }) {
     const directives = new DirectiveCheck(server, peers);
-    const transfer = new Transfer({ server, dispatcher, directives, tls: () => outgoingTls(config, env.disk) });
+    const transfer = new ReplicaOf({ server, dispatcher, directives, tls: () => outgoingTls(config, env.disk) });
     hooks.provide(TRANSFER_CONTROL, transfer);
     return {
       // While the source is copied, the node has only a part of its keys. Its own clients, which make the copy, have no

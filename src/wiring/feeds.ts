@@ -8,8 +8,8 @@ import { defineClusterModule } from '../kernel/module.ts';
 import type { RowType } from '../keyspace/rows/head.ts';
 import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
-import { FOLLOW, ROWS_WRITTEN, ChangeFeed } from '../repl/feeds/invalidation-feed.ts';
-import { ChangeFollower } from '../repl/feeds/invalidation-follower.ts';
+import { FOLLOW, ROWS_WRITTEN, InvalidationFeed } from '../repl/feeds/invalidation-feed.ts';
+import { InvalidationFollower } from '../repl/feeds/invalidation-follower.ts';
 import { WANT_ROWS, ROW_CHANGED, CHECK_ROWS, RowInterest } from '../repl/feeds/row-interest.ts';
 import { SHARED_CHANGES } from '../dispatch/pubsub/tracking-feed.ts';
 
@@ -30,14 +30,14 @@ export const feedsModule = defineClusterModule({
       heard,
     });
     state.listen(interest);
-    const feed: ChangeFeed = new ChangeFeed({
+    const feed: InvalidationFeed = new InvalidationFeed({
       timers,
       nowMs,
       peers,
       newFeed: () => identity.hlc.next(),
       tellSelf: (row, version) => follower.onOwn(row, version),
     });
-    const follower = new ChangeFollower({
+    const follower = new InvalidationFollower({
       jobs: env.jobs,
       timers,
       nowMs,

@@ -30,7 +30,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { CommandFunctions, loadingGlobals, redisLibrary, type ScriptWorld, sha1, withPlace } from './lua-redis.ts';
 import { type LibraryFunction, registerFunction } from './lua-register.ts';
-import { DeepCall, LuaRunState, placeOf } from './lua-run.ts';
+import { PausableRestart, LuaRunState, placeOf } from './lua-run.ts';
 import { errorText, replyOf } from './lua-values.ts';
 import { SCRIPT_LIMIT_EXCEEDED, ScriptWatch, type WatchOptions } from './lua-watch.ts';
 import { WordWriter } from './lua-words.ts';
@@ -413,7 +413,7 @@ export class LuaHost {
   /** The reply for an error of the script. Throws whatever else has ended it. */
   private failed({ name, source, what, seed }: LuaRun, thrown: unknown): ErrorReply {
     if (thrown instanceof Fatal) {
-      if (thrown.thrown instanceof DeepCall) this.habitOf(what).isPausable = true;
+      if (thrown.thrown instanceof PausableRestart) this.habitOf(what).isPausable = true;
       if (thrown.thrown instanceof Miss) this.habitOf(what).seed = seed;
       throw thrown.thrown;
     }

@@ -132,13 +132,13 @@ export class LuaRunState implements ScriptRun {
       return AGAIN;
     }
     // The calls of the plain form left too little room for the command, which may be half done.
-    if (thrown instanceof RangeError && !this.isPausable) throw new Fatal(new DeepCall());
+    if (thrown instanceof RangeError && !this.isPausable) throw new Fatal(new PausableRestart());
     throw new Fatal(thrown);
   }
 
   /** The result that this command had before. */
   private repeat(words: readonly LuaValue[]): LuaValue {
-    if (!this.deeds.isNext(words)) throw new Fatal(new DeepCall());
+    if (!this.deeds.isNext(words)) throw new Fatal(new PausableRestart());
     return this.deeds.repeat();
   }
 
@@ -158,7 +158,7 @@ export class LuaRunState implements ScriptRun {
 }
 
 /** The script must run again from its beginning, in the pausable form. */
-export class DeepCall extends Miss {
+export class PausableRestart extends Miss {
   constructor() {
     super(() => Promise.resolve());
   }

@@ -11,7 +11,7 @@ import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
 import type { PieceSizes } from '../cells/string-pieces.ts';
-import type { ExpectedRows, Ranges } from './row-prefetch.ts';
+import type { RowPrefetch, Ranges } from './row-prefetch.ts';
 import type { Features } from './features.ts';
 import { type Head, isAbsentType, isLinkedType, readHead, rowType, shownType } from './head.ts';
 import { KeptRow } from './kept-row.ts';
@@ -44,7 +44,7 @@ interface ViewedKeyspace extends ScannedKeyspace {
   /** The rows that long changes hold, by the text of their head keys. */
   readonly held: ReadonlyMap<string, LongRun>;
   readonly paused: PausedView | undefined;
-  readonly expected: ExpectedRows;
+  readonly expected: RowPrefetch;
   readonly cells: CellMemory;
   physicalDatabase(logical: number): number;
   logicalDatabase(physical: number): number;

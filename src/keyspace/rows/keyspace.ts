@@ -17,7 +17,7 @@ import type { Elements } from '../cells/elements.ts';
 import { PieceLoader } from '../cells/piece-loader.ts';
 import { DEFAULT_PIECE_SIZES, type PieceSizes } from '../cells/string-pieces.ts';
 import { Centre } from './centre.ts';
-import { ExpectedRows, type Ranges } from './row-prefetch.ts';
+import { RowPrefetch, type Ranges } from './row-prefetch.ts';
 import { Features } from './features.ts';
 import { Head, headFlag, isLinkedType, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
@@ -61,7 +61,7 @@ export class Keyspace {
   readonly hlc: Hlc;
   private readonly actor: number;
   readonly order: KeyOrder;
-  readonly expected: ExpectedRows;
+  readonly expected: RowPrefetch;
   private readonly garbage: CellGarbage;
   private readonly expiry: LocalExpiry;
   private readonly writer: RowWriter;
@@ -109,7 +109,7 @@ export class Keyspace {
     this.pieceSizes = options.pieceSizes ?? DEFAULT_PIECE_SIZES;
     this.store = options.store;
     this.features = options.features ?? new Features(undefined, hooks);
-    this.expected = new ExpectedRows(options.store);
+    this.expected = new RowPrefetch(options.store);
     this.state = options.state;
     this.hlc = options.hlc;
     this.actor = options.actor;

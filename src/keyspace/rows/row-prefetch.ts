@@ -14,11 +14,11 @@ export interface Ranges {
   readonly ends: ArrayLike<number>;
 }
 
-export class ExpectedRows {
+export class RowPrefetch {
   private readonly store: Pick<Store, 'expect' | 'touchExpected'>;
   private readonly head = new Uint8Array(MAX_HEAD_BYTES);
 
-  constructor(store: ExpectedRows['store']) {
+  constructor(store: RowPrefetch['store']) {
     this.store = store;
   }
 

@@ -35,7 +35,7 @@ export interface TransferParts {
   readonly tls: () => TlsIdentity | undefined;
 }
 
-export class Transfer implements TransferControl {
+export class ReplicaOf implements TransferControl {
   private readonly parts: TransferParts;
   private readonly deps: FollowDeps;
   private readonly file: StateFile;

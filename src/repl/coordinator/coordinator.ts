@@ -30,7 +30,7 @@ import { RowBallots } from './row-ballots.ts';
 import { type LookElsewhere, RowReads } from './row-reads.ts';
 import { RegisterCore } from '../register/register-core.ts';
 import { MAX_CHANGES, PHASE_TIMEOUT_MS, transferMs } from '../register/register-limits.ts';
-import { ChangeRunner, maxBatchOn } from './handler-runner.ts';
+import { HandlerRunner, maxBatchOn } from './handler-runner.ts';
 import type { ChangeOutcome, Held, RegisterEffect } from '../register/register-deps.ts';
 import { RowCatchUp } from './row-catch-up.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -124,7 +124,7 @@ export class Coordinator {
   private readonly ballots: RowBallots;
   private readonly register: RegisterCore<Uint8Array, RowTask, undefined>;
   private readonly fastPath: FastPath;
-  private readonly runner: ChangeRunner;
+  private readonly runner: HandlerRunner;
   private readonly reads: RowReads;
   private readonly leasesHook: Hooked<RowLeases>;
   /** Emitted whenever a write may have ended. */
@@ -227,7 +227,7 @@ export class Coordinator {
       ballots: this.ballots,
       ...(options.limits === undefined ? {} : { limits: options.limits }),
     });
-    this.runner = new ChangeRunner({
+    this.runner = new HandlerRunner({
       self: () => view.self,
       timers: env.timers,
       replica,

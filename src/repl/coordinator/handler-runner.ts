@@ -34,7 +34,7 @@ const MAX_PACKED_BYTES = 64 * 1024;
 type Request = AcceptRequest<Uint8Array>;
 type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere';
 
-export interface ChangeRunnerOptions {
+export interface HandlerRunnerOptions {
   readonly self: () => MemberId;
   readonly timers: Pick<Env['timers'], 'after'>;
   readonly replica: CoordinatorReplica;
@@ -54,14 +54,14 @@ export interface ChangeRunnerOptions {
   answered(attempt: number, to: MemberId, request: Request, answer: ReplicaAnswer<Uint8Array>): void;
 }
 
-export class ChangeRunner {
-  private readonly options: ChangeRunnerOptions;
+export class HandlerRunner {
+  private readonly options: HandlerRunnerOptions;
   private isClosed = false;
   /** The row whose writes are running. */
   private row: RowName = '';
   private readonly whole: Whole = (state) => this.options.replica.whole(this.row, state);
 
-  constructor(options: ChangeRunnerOptions) {
+  constructor(options: HandlerRunnerOptions) {
     this.options = options;
   }
 

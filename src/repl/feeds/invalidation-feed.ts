@@ -1,6 +1,6 @@
 /**
  * Reports the rows that this replica writes to the nodes that subscribe, which need them for client-side caching
- * (CLIENT TRACKING). The receiving end is change-follower.ts.
+ * (CLIENT TRACKING). The receiving end is invalidation-follower.ts.
  *
  * ```
  * FOLLOW        request   u32 duration of the subscription in ms; answer: u64 feed | u64 notices sent so far
@@ -63,7 +63,7 @@ export const ROWS_WRITTEN = notice({
   request: wire.struct<WrittenRows>({ feed: wire.u64, number: wire.u64, written: wire.rest }),
 });
 
-export interface ChangeFeedDeps {
+export interface InvalidationFeedDeps {
   readonly timers: Pick<Timers, 'atTickEnd'>;
   /** Reads the monotonic clock. */
   nowMs(): number;
@@ -80,21 +80,21 @@ interface Follower {
   untilMs: number;
 }
 
-export class ChangeFeed implements RowListener {
+export class InvalidationFeed implements RowListener {
   /** Whether any node, including this one, subscribes to this replica's writes. */
   isListening = false;
-  private readonly deps: ChangeFeedDeps;
+  private readonly deps: InvalidationFeedDeps;
   private readonly followers = new Map<string, Follower>();
   private followsSelf = false;
   private readonly rows = new ByteWriter();
   private isIncomplete = false;
   private isPlanned = false;
 
-  constructor(deps: ChangeFeedDeps) {
+  constructor(deps: InvalidationFeedDeps) {
     this.deps = deps;
   }
 
-  /** Starts or stops reporting this replica's writes to this node's own `ChangeFollower`. */
+  /** Starts or stops reporting this replica's writes to this node's own `InvalidationFollower`. */
   followSelf(follows: boolean): void {
     this.followsSelf = follows;
     this.isListening = follows || this.followers.size > 0;

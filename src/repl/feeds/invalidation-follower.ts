@@ -1,5 +1,5 @@
 /**
- * Subscribes to the change feed of every other member (change-feed.ts), for client-side caching (CLIENT TRACKING).
+ * Subscribes to the invalidation feed of every other member (invalidation-feed.ts), for client-side caching (CLIENT TRACKING).
  *
  * Following every member catches every change. Only a majority of a row's replicas can overwrite the value that a
  * quorum read returned. That majority includes a replica that answered the read, and this node follows every member
@@ -59,7 +59,7 @@ const GATHER_MS = 20;
 /** The size limit of the map `own`, which remembers the versions recently written to this node's own copies of rows. */
 const MAX_OWN = 100_000;
 
-export interface ChangeFollowerDeps {
+export interface InvalidationFollowerDeps {
   readonly timers: Pick<Timers, 'after'>;
   readonly jobs: Pick<Jobs, 'every'>;
   /** Reads the monotonic clock. */
@@ -84,8 +84,8 @@ interface Source {
   trustedUntilMs: number;
 }
 
-export class ChangeFollower {
-  private readonly deps: ChangeFollowerDeps;
+export class InvalidationFollower {
+  private readonly deps: InvalidationFollowerDeps;
   private readonly sources = new Map<string, Source>();
   /**
    * The versions written to this node's own copies of rows since the subscriptions were last renewed. `ownBefore` holds
@@ -99,7 +99,7 @@ export class ChangeFollower {
   private isInvalidationPlanned = false;
   private invalidatedAtMs = 0;
 
-  constructor(deps: ChangeFollowerDeps) {
+  constructor(deps: InvalidationFollowerDeps) {
     this.deps = deps;
   }
 

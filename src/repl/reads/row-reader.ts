@@ -11,7 +11,7 @@
  *    (replica/row-history.ts).
  *
  * The replication protocols treat such a reference like any other value. Only this file (for reads) and
- * change-runner.ts (for writes) replace it by the local copy of the collection.
+ * handler-runner.ts (for writes) replace it by the local copy of the collection.
  */
 
 import { baseOf, isDelta, isLockedState, unlockedState } from '../../keyspace/state/row-state.ts';

@@ -59,18 +59,18 @@ export function rowsToJudge(copies: readonly Pick<JournalCopy, 'entry'>[]): Read
   return rows;
 }
 
-export interface JournalRecallDeps extends EntryRowsDeps {
+export interface JournalRecoveryDeps extends EntryRowsDeps {
   readonly acceptor: Acceptor;
   /** Whether the replica has stopped writing, because it is closed or the engine refuses writes. */
   isStopped(): boolean;
 }
 
 /** All methods may reject with an `EngineError` or a `DamagedError`. */
-export class JournalRecall {
-  private readonly deps: JournalRecallDeps;
+export class JournalRecovery {
+  private readonly deps: JournalRecoveryDeps;
   private readonly entries: EntryRows;
 
-  constructor(deps: JournalRecallDeps) {
+  constructor(deps: JournalRecoveryDeps) {
     this.deps = deps;
     this.entries = new EntryRows(deps);
   }

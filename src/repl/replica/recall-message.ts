@@ -12,7 +12,7 @@
  * ```
  *
  * RECALL lists and reads rows only once no journal entry is pending for them. RECALL_HELD does not wait, because its
- * sender gets the pending entries by reading the journals too (journal-recall.ts).
+ * sender gets the pending entries by reading the journals too (journal-recovery.ts).
  *
  * `slots` is a list of ranges (slot-list.ts). Any other payload causes a `DamagedError`. Releases that do not purge
  * tombstones do not know request 4, and get request 1 instead. If a replica does not answer request 5, its rows are

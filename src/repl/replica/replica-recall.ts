@@ -15,7 +15,7 @@ import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isCorruption } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import type { Acceptor } from '../register/acceptor.ts';
-import { type JournalCopy, JournalRecall } from './journal-recovery.ts';
+import { type JournalCopy, JournalRecovery } from './journal-recovery.ts';
 import type { Waiter } from './waiting-line.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
@@ -51,7 +51,7 @@ export class ReplicaRecall {
   /** Set while a backup is being restored, during which this node votes on no slot (features/restore/node-restore.ts). */
   isSuspended = false;
   private readonly deps: RecallDeps;
-  private readonly journals: JournalRecall;
+  private readonly journals: JournalRecovery;
   private readonly suspect = new Uint8Array(SLOT_COUNT);
   private count = 0;
   private readonly unconfirmed = new Uint8Array(SLOT_COUNT);
@@ -59,7 +59,7 @@ export class ReplicaRecall {
 
   constructor(deps: RecallDeps) {
     this.deps = deps;
-    this.journals = new JournalRecall(deps);
+    this.journals = new JournalRecovery(deps);
   }
 
   /** The number of slots that are recovering. */
@@ -181,7 +181,7 @@ export class ReplicaRecall {
   }
 
   /**
-   * Restores a lease's journal from its states at the other replicas (journal-recall.ts). Returns false if the caller
+   * Restores a lease's journal from its states at the other replicas (journal-recovery.ts). Returns false if the caller
    * must try again. If the slot `home`, which stores the journal, is not recovering, the method only applies the chosen
    * entries to the rows.
    *

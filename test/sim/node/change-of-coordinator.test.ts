@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ChangeRunner } from '../../../src/repl/coordinator/handler-runner.ts';
+import { HandlerRunner } from '../../../src/repl/coordinator/handler-runner.ts';
 import { must } from '../../../src/util/assert.ts';
 import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
 import { type Player, PLAYERS, times } from '../../bench/patterns/pattern.ts';
@@ -17,7 +17,7 @@ void test('when a wide lease ends, its holder does not compete with the coordina
   const { stage } = rig;
   const { fill, step } = must(new Map(chosenPatterns(undefined)).get('stream-group'), 'the pattern exists');
   const holder = stage.replicasOf('events')[1] as number;
-  const runs = mock.method(ChangeRunner.prototype, 'run').mock;
+  const runs = mock.method(HandlerRunner.prototype, 'run').mock;
   await rig.run(async () => {
     const players = await Promise.all(
       times(PLAYERS, async (me): Promise<Player> => ({ redis: await rig.connect(me % 3, 'text'), me, any: () => 0 })),

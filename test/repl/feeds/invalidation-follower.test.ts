@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Head, rowType } from '../../../src/keyspace/rows/head.ts';
-import { ChangeFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/invalidation-feed.ts';
-import { ChangeFollower } from '../../../src/repl/feeds/invalidation-follower.ts';
+import { InvalidationFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/invalidation-feed.ts';
+import { InvalidationFollower } from '../../../src/repl/feeds/invalidation-follower.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
 import { testEnv } from '../../support/test-jobs.ts';
@@ -17,15 +17,15 @@ class Pair {
   readonly told: string[] = [];
   isCut = false;
   private feeds = 1;
-  readonly peer: ChangeFeed;
-  readonly self: ChangeFeed;
-  readonly follower: ChangeFollower;
+  readonly peer: InvalidationFeed;
+  readonly self: InvalidationFeed;
+  readonly follower: InvalidationFollower;
 
   constructor() {
     const life = this.loop.life();
     const nowMs = (): number => this.loop.nowUs / 1000;
     const world = { timers: life, nowMs, newFeed: () => this.feeds++ };
-    this.follower = new ChangeFollower({
+    this.follower = new InvalidationFollower({
       jobs: testEnv({ timers: life }).jobs,
       timers: life,
       nowMs,
@@ -41,7 +41,7 @@ class Pair {
       changed: (row) => this.told.push(row),
       anyChanged: () => this.told.push('any'),
     });
-    this.peer = new ChangeFeed({
+    this.peer = new InvalidationFeed({
       ...world,
       peers: scriptedPeers(
         () => assert.fail('a feed asks nothing'),
@@ -51,7 +51,7 @@ class Pair {
       ),
       tellSelf: () => assert.fail('the peer does not follow'),
     });
-    this.self = new ChangeFeed({
+    this.self = new InvalidationFeed({
       ...world,
       peers: { tell: () => assert.fail('nobody follows this node') },
       tellSelf: (row, version) => this.follower.onOwn(row, version),
@@ -64,7 +64,7 @@ class Pair {
     return this.told.splice(0);
   }
 
-  write(feed: ChangeFeed, stamp: number): void {
+  write(feed: InvalidationFeed, stamp: number): void {
     const name = Buffer.from(ROW, 'latin1');
     const after = new Head();
     after.type = rowType.STRING;
