@@ -1,4 +1,4 @@
-/** No periodic background work of a node runs outside the scheduler (docs/design/background.md). */
+/** Background work is scheduled, stopped and retried in one way (docs/design/background.md). */
 
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -17,12 +17,18 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
 const PERIODIC_TIMER = /\btimers\s*\.every\(/;
 
 /** A loop that only a shutdown ends, and that sleeps on plain timers. */
-const ENDLESS_LOOP = /^( +)while \(!this\.#?is(?:Closed|Stopped)\) \{\n(?:\1 .*\n)*?\1 .*\bsleep\([\w.]*timers/m;
+const ENDLESS_LOOP = /^( +)while \(!this\.#?life\.isOver\) \{\n(?:\1 .*\n)*?\1 .*\bsleep\([\w.]*timers/m;
 
-const found = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' }).filter((path) => {
-  const text = path.endsWith('.ts') ? readFileSync(new URL(path, SOURCE), 'utf8') : '';
-  return PERIODIC_TIMER.test(text) || ENDLESS_LOOP.test(text);
-});
+const FILES = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.ts'))
+  .sort()
+  .map((path) => ({ path, text: readFileSync(new URL(path, SOURCE), 'utf8') }));
+
+function filesWith(...patterns: readonly RegExp[]): string[] {
+  return FILES.filter(({ text }) => patterns.some((pattern) => pattern.test(text))).map(({ path }) => path);
+}
+
+const found = filesWith(PERIODIC_TIMER, ENDLESS_LOOP);
 const excepted = Object.keys(EXCEPTIONS);
 
 void test('periodic work runs in the scheduler', () => {
@@ -37,4 +43,25 @@ void test('every exception is still needed', () => {
     excepted.filter((start) => !found.some((path) => path.startsWith(start))),
     [],
   );
+});
+
+void test('a part is stopped through its lifetime', () => {
+  // These flags are the state of a connection, a cursor, a file or a walk, which has no timers of its own.
+  assert.deepEqual(filesWith(/^ {2}(?:private |#)?(?:isClosed|isStopped|closed) = false;/m), [
+    'cluster/bus-connection.ts',
+    'engine/cursor/cursor.ts',
+    'env/disk.ts',
+    'repl/replica/slot-walk.ts',
+    'resp/admission.ts',
+  ]);
+});
+
+void test('the delays of retries come from one table', () => {
+  // The first two constants are thresholds, and env/ lies below the table.
+  assert.deepEqual(filesWith(/const \w*(?:RETRY|AGAIN)_MS =/), [
+    'cli/shards/resharding.ts',
+    'engine/disk-space.ts',
+    'env/disk.ts',
+    'env/log.ts',
+  ]);
 });

@@ -21,12 +21,12 @@ const arrows: Readonly<Record<string, readonly string[]>> = {
   background: [],
   env: ['background'],
   config: [],
-  engine: [],
+  engine: ['background'],
   lua: [],
   client: [],
   json: [],
   schema: ['config'],
-  cluster: ['schema', 'config'],
+  cluster: ['schema', 'config', 'background'],
   keyspace: ['engine', 'schema'],
   repl: DATA,
   rdb: ['json'],
@@ -215,7 +215,8 @@ void test('the meaning of a query depends on no storage, and an index on no clus
     importsFrom((path) => pureSearch.test(path)).filter(({ to }) => !isLow(to)),
     [],
   );
-  const isStorage = (to: string): boolean => isLow(to) || /^(?:search\/index|keyspace|engine|schema)\//.test(to);
+  const isStorage = (to: string): boolean =>
+    isLow(to) || /^(?:search\/index|keyspace|engine|schema|background)\//.test(to);
   assert.deepEqual(
     importsFrom((path) => path.startsWith('search/index/')).filter(({ to }) => !isStorage(to)),
     [],

@@ -9,10 +9,8 @@ import { type Env, messageOf, monotonicMs, tickEnd, type Timer } from '../env/en
 import { AssertionError } from '../util/assert.ts';
 import { type Account, BackgroundBudget, type Load, NO_LOAD } from './background-budget.ts';
 import type { Job, JobContext, Jobs, JobSpec, PeriodicSpec } from '../util/jobs.ts';
-
-/** The delay before a failed job runs again. It doubles with each consecutive failure. */
-const FIRST_RETRY_MS = 250;
-const MAX_RETRY_MS = 2_000;
+import { Lifetime } from './lifetime.ts';
+import { Backoff } from './retry.ts';
 
 /** They are known by name, because this layer lies below the engine. */
 const TRANSIENT_ERRORS: ReadonlySet<string> = new Set(['EngineError', 'DiskError']);
@@ -66,7 +64,7 @@ export class JobGroup implements Jobs {
   private readonly live = new Set<ScheduledJob>();
   private readonly held: (() => void)[] = [];
   private isHolding = false;
-  private isStopped = false;
+  private readonly life = new Lifetime();
 
   constructor(scheduler: Scheduler) {
     this.scheduler = scheduler;
@@ -118,7 +116,7 @@ export class JobGroup implements Jobs {
 
   /** Cancels all jobs, also future ones. Returns undefined if there is no run to wait for. */
   stop(): Promise<unknown> | undefined {
-    this.isStopped = true;
+    this.life.end();
     for (const job of this.live) job.cancel();
     const runs = [...this.live].flatMap((job) => job.awaited ?? []);
     return runs.length === 0 ? undefined : Promise.all(runs);
@@ -132,7 +130,7 @@ export class JobGroup implements Jobs {
       onEnd: () => this.live.delete(job),
     });
     this.live.add(job);
-    if (this.isStopped) job.cancel();
+    if (this.life.isOver) job.cancel();
     else if (this.isHolding) this.held.push(() => job.begin());
     else job.begin();
     return job;
@@ -161,7 +159,7 @@ class ScheduledJob implements Job, JobContext {
   private timer: Timer | undefined = undefined;
   private running: Promise<void> | undefined = undefined;
   private resumedMs = 0;
-  private retryMs = FIRST_RETRY_MS;
+  private readonly backoff = new Backoff({ firstMs: 250, maxMs: 2_000 });
   private lastFailure: string | undefined = undefined;
 
   constructor(scheduler: Scheduler, definition: Definition) {
@@ -271,8 +269,7 @@ class ScheduledJob implements Job, JobContext {
     if (reason !== this.lastFailure) log.warn('a background job failed; retrying', { job: spec.name, reason });
     this.lastFailure = reason;
     if (interval !== undefined) return;
-    this.timer = timers.after(this.retryMs, () => this.run());
-    this.retryMs = Math.min(2 * this.retryMs, MAX_RETRY_MS);
+    this.timer = timers.after(this.backoff.next(), () => this.run());
   }
 }
 

@@ -22,6 +22,7 @@
  * - At most MAX_MEETINGS connections are in their handshake. At that limit the oldest accepted one is closed.
  */
 
+import { Lifetime } from '../background/lifetime.ts';
 import { parseHostPort } from '../config/cluster-options.ts';
 import type { Connection, ConnectionEvents, Log, Network, Random, TlsIdentity } from '../env/env.ts';
 import type { Outgoing, BusOutcome } from './bus-core.ts';
@@ -140,7 +141,7 @@ export class BusMeeting implements ConnectionHost {
   private readonly reasons = new Map<string, string>();
   /** Why each node was refused. A reason is logged only when it changes, since some dial several times a second. */
   private readonly refusals = new Map<NodeName, string>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: {
     host: MeetingHost;
@@ -181,7 +182,7 @@ export class BusMeeting implements ConnectionHost {
   // --- calls and accepted connections ------------------------------------------------------------------------------
 
   accept(socket: Connection): ConnectionEvents {
-    if (this.isClosed) {
+    if (this.life.isOver) {
       socket.destroy();
       return NO_EVENTS;
     }
@@ -207,7 +208,7 @@ export class BusMeeting implements ConnectionHost {
     const running = this.calls.get(address);
     if (running !== undefined) return running;
     const at = parseHostPort(address);
-    if (at === undefined || this.isClosed || this.calls.size >= MAX_CALLS) return undefined;
+    if (at === undefined || this.life.isOver || this.calls.size >= MAX_CALLS) return undefined;
     const startedMs = this.host.listeningMs();
     const call: Call = { address, startedMs, peers: new Set(), waiting: [], connection: undefined, found: undefined };
     this.calls.set(address, call);
@@ -261,7 +262,7 @@ export class BusMeeting implements ConnectionHost {
       this.callOf.delete(call.connection);
       call.connection.close(reason);
     }
-    if (this.reasons.get(call.address) !== reason && !this.isClosed) {
+    if (this.reasons.get(call.address) !== reason && !this.life.isOver) {
       if (this.reasons.size >= MAX_CALLS) this.reasons.clear();
       this.reasons.set(call.address, reason);
       this.log.info('failed to connect to a node', { address: call.address, reason });
@@ -300,7 +301,7 @@ export class BusMeeting implements ConnectionHost {
       return { code: refusal.VERSION, reason: `the cluster uses the feature ${missing}, which needs a later release` };
     }
     const peer = this.host.peers.get(identity);
-    if (this.isClosed || (peer === undefined && this.host.peers.size >= MAX_PEERS)) {
+    if (this.life.isOver || (peer === undefined && this.host.peers.size >= MAX_PEERS)) {
       return { code: refusal.BUSY, reason: 'the node is stopping or has too many peers' };
     }
     const held = peer?.connection?.peer;
@@ -419,7 +420,7 @@ export class BusMeeting implements ConnectionHost {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     for (const call of this.calls.values()) this.missed(call, 'closed');
     for (const connection of this.meetings) {
       if (connection.isClosed) connection.destroy();

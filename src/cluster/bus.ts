@@ -18,6 +18,7 @@
  * - Until it has proven that it knows the secret, a connection can occupy only one small frame, for two seconds.
  */
 
+import { Lifetime } from '../background/lifetime.ts';
 import { assert } from '../util/assert.ts';
 import { textOf, utf8 } from '../util/bytes.ts';
 import type { Env, Listener, Timer, TlsIdentity } from '../env/env.ts';
@@ -152,11 +153,10 @@ export class Bus {
   private readonly listed = new BusQueue<BusPeer>();
   private isFlushPlanned = false;
   private readonly listeners: Listener[] = [];
-  private readonly roundTimer: Timer;
   private wakeTimer: Timer | undefined = undefined;
   /** The cluster id that was last sent to the peers. */
   private clusterId: string | undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private readonly flush = (): void => this.flushAll();
   /** Delays the flush by one tick, so that the output for input that has arrived meanwhile joins the same frames. */
   private readonly flushNextTick = (): void => this.options.env.timers.atTickEnd(this.flush);
@@ -182,7 +182,7 @@ export class Bus {
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
     // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
-    this.roundTimer = env.jobs.every({ name: 'heartbeat', intervalMs: ROUND_MS }, () => env.timers.atTickEnd(judge));
+    this.life.own(env.jobs.every({ name: 'heartbeat', intervalMs: ROUND_MS }, () => env.timers.atTickEnd(judge)));
   }
 
   // --- API ---------------------------------------------------------------------------------------------------------
@@ -205,7 +205,7 @@ export class Bus {
       onConnection: (socket) => this.meeting.accept(socket),
     });
     this.listeners.push(listener);
-    if (this.isClosed) await listener.close();
+    if (this.life.isOver) await listener.close();
   }
 
   /**
@@ -238,7 +238,7 @@ export class Bus {
 
   /** Adds a member, or changes its address (`host:busPort`). */
   know(name: NodeName, address: string): void {
-    if (this.isClosed || name === this.options.identity) return;
+    if (this.life.isOver || name === this.options.identity) return;
     const contact = this.contacts.add(name, address);
     const peer = this.peers.get(name);
     if (peer !== undefined) peer.contact = contact;
@@ -421,12 +421,10 @@ export class Bus {
 
   /** Sends what is queued and closes everything; unanswered requests are `unknown`. */
   async close(): Promise<void> {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     this.flushAll();
-    this.isClosed = true;
-    this.roundTimer.cancel();
+    this.life.end();
     this.delays.close();
-    this.wakeTimer?.cancel();
     this.meeting.close();
     this.contacts.all.clear();
     for (const name of this.peers.keys()) this.forget(name);
@@ -444,7 +442,7 @@ export class Bus {
   }
 
   private mayTell(peer: BusPeer, method: number): boolean {
-    return !this.isClosed && (!peer.isForeign || method === busMethod.JOIN);
+    return !this.life.isOver && (!peer.isForeign || method === busMethod.JOIN);
   }
 
   private send(address: string, message: AddressedMessage): void {
@@ -475,7 +473,7 @@ export class Bus {
   }
 
   private flushAll(): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     this.options.beforeFlush();
     if (this.delays.isLogAwaited && this.options.hasSpareReplica?.() === true) this.delays.watch();
     for (const run of this.flushListeners) run();
@@ -518,7 +516,7 @@ export class Bus {
   }
 
   private healthChanged(name: NodeName, isHealthy: boolean): void {
-    if (!this.isClosed) this.delays.choose();
+    if (!this.life.isOver) this.delays.choose();
     for (const listener of this.healthListeners) listener(name, isHealthy);
   }
 
@@ -617,7 +615,7 @@ export class Bus {
 
   private lost(connection: BusConnection, hello: HelloPeer, reason: string): void {
     const peer = this.peers.get(hello.identity);
-    if (!this.isClosed)
+    if (!this.life.isOver)
       this.options.env.log.info('the connection to a node has ended', { node: hello.identity, reason });
     if (peer === undefined) return;
     peer.lost(connection, reason);
@@ -680,7 +678,7 @@ export class Bus {
   // --- time --------------------------------------------------------------------------------------------------------
 
   private round(): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     this.tick();
     this.listening.round(this.shared.nowMs);
     const { nowMs } = this.listening;
@@ -694,10 +692,10 @@ export class Bus {
   }
 
   private wakeAt(atMs: number): void {
-    if (atMs >= this.shared.wakeAtMs || this.isClosed) return;
+    if (atMs >= this.shared.wakeAtMs || this.life.isOver) return;
     this.wakeTimer?.cancel();
     this.shared.wakeAtMs = atMs;
-    this.wakeTimer = this.options.env.timers.after(Math.max(0, Math.ceil(atMs - this.clockMs())), this.wake);
+    this.wakeTimer = this.life.after(this.options.env.timers, Math.max(0, Math.ceil(atMs - this.clockMs())), this.wake);
   }
 
   private wakePeers(): void {

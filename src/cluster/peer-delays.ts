@@ -9,6 +9,7 @@
  * - Time in which this node did not listen is not held against a peer.
  */
 
+import { Lifetime } from '../background/lifetime.ts';
 import type { Timer, Timers } from '../env/env.ts';
 import { Emitter } from '../util/emitter.ts';
 import { type LogProgress, LogTiming } from './log-timing.ts';
@@ -79,7 +80,7 @@ export class PeerDelays {
   private firedMs = 0;
   private strainMs = 0;
   private strainedMs = 0;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: PeerDelaysOptions) {
     this.options = options;
@@ -126,21 +127,20 @@ export class PeerDelays {
 
   /** Names the nodes that are catching up after an absence. They are late too. */
   setBehind(names: readonly NodeName[]): void {
-    if (names.length + this.behind.length === 0 || this.isClosed) return;
+    if (names.length + this.behind.length === 0 || this.life.isOver) return;
     this.behind = names;
     this.choose();
   }
 
   /** Called when a peer has begun to owe an answer or has named a late node, or when a write waits for the log. */
   watch(): void {
-    if (this.timer !== undefined || this.isClosed) return;
+    if (this.timer !== undefined || this.life.isOver) return;
     this.checkedMs = this.options.nowMs();
-    this.timer = this.options.timers.after(CHECK_MS, this.onTimer);
+    this.timer = this.life.after(this.options.timers, CHECK_MS, this.onTimer);
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer?.cancel();
+    this.life.end();
   }
 
   /** The check follows at the end of the tick, when the answers that had arrived by now have been read. */
@@ -150,7 +150,7 @@ export class PeerDelays {
   };
 
   private readonly check = (): void => {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const nowMs = this.firedMs;
     const listenedMs = Math.min(nowMs - this.checkedMs, MAX_LISTENED_MS);
     this.noteStall(nowMs - this.checkedMs - listenedMs, nowMs);

@@ -7,6 +7,7 @@
  * single replica may lack a row. The periodic pass finds differences without a known cause, and only coordinators make it.
  */
 
+import { retryMs } from '../background/retry.ts';
 import { ByteWriter } from '../util/byte-cursor.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
 import { messageOf, monotonicMs, sleep, tickEnd } from '../env/env.ts';
@@ -51,7 +52,6 @@ const WORK_MS = 0.5;
 /** A generation does not settle while a node is down. After this long, a periodic pass spreads the rows all the same. */
 const UNSETTLED_MS = 3_000;
 
-const RETRY_MS = 1_000;
 const ALL_LEAVES = 2 ** LEAVES - 1;
 
 interface Pass {
@@ -137,7 +137,7 @@ export class Comparison {
       if (pass.nextSlot === SLOT_COUNT) this.finish(pass);
     } catch (error) {
       server.env.log.debug('a comparison with a linked centre was interrupted', { reason: messageOf(error) });
-      await sleep(server.env.timers, RETRY_MS);
+      await sleep(server.env.timers, retryMs.OUTAGE);
     } finally {
       if (channel !== undefined) connection.release(channel);
       this.isWorking = false;

@@ -1,5 +1,6 @@
 /** Assembles the links of one node, runs their periodic work, and carries out KV.LINK. */
 
+import { Lifetime } from '../background/lifetime.ts';
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
 import { isStorageError } from '../engine/engine-error.ts';
@@ -75,7 +76,7 @@ export class Links implements LinkControl {
   private ticking: Promise<void> | undefined = undefined;
   private runId: number | undefined = undefined;
   private isCounting = false;
-  private isStopped = false;
+  private readonly life = new Lifetime();
   private changedMs = -Infinity;
   private roundMs = -Infinity;
   private beatMs = -Infinity;
@@ -119,7 +120,7 @@ export class Links implements LinkControl {
   }
 
   async stop(): Promise<void> {
-    this.isStopped = true;
+    this.life.end();
     this.timer?.cancel();
     for (const link of this.peers.values()) link.connection.close();
     // A cluster may have no quorum, and then ends the work in progress itself when it closes.
@@ -280,7 +281,7 @@ export class Links implements LinkControl {
   private follow(record: CentreRecord): void {
     const { deps, peers } = this;
     this.changedMs = this.nowMs();
-    if (this.isStopped) return;
+    if (this.life.isOver) return;
     if (!this.isCounting) {
       this.isCounting = true;
       deps.state.onUnsent.listen(deps.unsent.listener);
@@ -312,11 +313,11 @@ export class Links implements LinkControl {
     const record = await (isOutdated ? records.refresh() : records.load());
     const isDue = this.nowMs() - this.roundMs >= ROUND_MS;
     const isStarting = record.progress.settled < record.progress.generation && this.poll.haveAllAnswered;
-    if ((isDue || isStarting) && site.coordinatorOf(this.deps.records.slot) === site.self && !this.isStopped) {
+    if ((isDue || isStarting) && site.coordinatorOf(this.deps.records.slot) === site.self && !this.life.isOver) {
       this.roundMs = this.nowMs();
       await this.poll.lead(record);
     }
-    for (const id of record.forgotten) if (!this.isStopped) await this.clearMarks(id);
+    for (const id of record.forgotten) if (!this.life.isOver) await this.clearMarks(id);
     this.lastFailure = '';
   }
 
@@ -345,7 +346,7 @@ export class Links implements LinkControl {
 
   /** Logs each reason once. The next tick tries again. */
   private noteFailure(error: unknown): void {
-    if (this.isStopped) return;
+    if (this.life.isOver) return;
     if (!(error instanceof CommandError || isStorageError(error))) throw error;
     if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;

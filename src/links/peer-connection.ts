@@ -1,5 +1,7 @@
 /** Keeps this node connected to one peer, and greets it every second. Rows for the peer travel on this connection. */
 
+import { Lifetime } from '../background/lifetime.ts';
+import { retryMs } from '../background/retry.ts';
 import { parseHostPort } from '../config/cluster-options.ts';
 import { messageOf, monotonicMs } from '../env/env.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -11,9 +13,6 @@ import type { LinkDeps } from './link-deps.ts';
 import { Refusal } from './messages.ts';
 
 const GREETING_MS = 1_000;
-
-/** The pause between greetings while a link starts, and between attempts to connect. */
-const RETRY_MS = 200;
 
 const NO_ADDRESS = 'no address of it is known; give one with KV.LINK ADD';
 
@@ -29,7 +28,7 @@ export class PeerConnection {
   private readonly channels = new Set<Channel>();
   /** Selects the address to dial. Nodes begin with different ones, which spreads their load over the peer's nodes. */
   private turn: number;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: LinkDeps, id: CentreId, afterAttempt: () => void) {
     this.deps = deps;
@@ -64,11 +63,11 @@ export class PeerConnection {
 
   start(): void {
     this.deps.server.env.jobs.job({ name: 'link-greeting', isDetached: true }, async ({ sleep }) => {
-      while (!this.isClosed) {
+      while (!this.life.isOver) {
         await this.greetOnce();
-        if (!this.isClosed) this.afterAttempt();
+        if (!this.life.isOver) this.afterAttempt();
         const state = this.state;
-        await sleep(state === 'up' || state === 'refused' ? GREETING_MS : RETRY_MS);
+        await sleep(state === 'up' || state === 'refused' ? GREETING_MS : 2 * retryMs.CATCH_UP);
       }
     });
   }
@@ -81,7 +80,7 @@ export class PeerConnection {
     const channel = await this.deps.dial(must(address, 'stored addresses are valid'));
     this.channels.add(channel);
     try {
-      if (this.isClosed) throw new Error('the link was closed');
+      if (this.life.isOver) throw new Error('the link was closed');
       await this.greet(channel);
       return channel;
     } catch (error) {
@@ -112,7 +111,7 @@ export class PeerConnection {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.greeted = undefined;
     for (const channel of this.channels) this.release(channel);
   }
@@ -127,7 +126,7 @@ export class PeerConnection {
       else this.broken(channel, error);
       return;
     }
-    if (this.greeted === undefined || this.isClosed) return;
+    if (this.greeted === undefined || this.life.isOver) return;
     if (this.failure !== undefined)
       this.deps.server.env.log.info('a link is connected', { event: 'link', centre: this.peer?.name });
     this.failure = undefined;
@@ -146,7 +145,7 @@ export class PeerConnection {
 
   private fail(error: unknown): void {
     const failure = { reason: messageOf(error), isRefusal: error instanceof Refusal };
-    if (!this.isClosed && failure.isRefusal !== this.failure?.isRefusal) {
+    if (!this.life.isOver && failure.isRefusal !== this.failure?.isRefusal) {
       this.deps.server.env.log.warn('a link is down', {
         event: 'link',
         centre: this.peer?.name,

@@ -3,6 +3,7 @@
  * reply waits until every peer has it. With `link-max-lag` it is refused while a peer is too far behind.
  */
 
+import { retryMs } from '../background/retry.ts';
 import { policyOf } from '../schema/policy.ts';
 import type { Args } from '../commands/args.ts';
 import { isWrite } from '../commands/command.ts';
@@ -21,9 +22,8 @@ import type { PeerLink } from './peer-link.ts';
 
 const EACH = 'each-quorum';
 
-/** The keys of one command that are sent to a peer at a time, and the pause before a key is sent again. */
+/** The keys of one command that are sent to a peer at a time. */
 const SENT_AT_ONCE = 32;
-const RETRY_MS = 50;
 
 const UNKNOWN_PEERS = 'TRYAGAIN this node has not read its links yet; nothing was changed';
 
@@ -108,7 +108,7 @@ export class WriteRules implements LinkedWrites {
       const some = left.splice(-SENT_AT_ONCE);
       const areSent = await Promise.all(some.map((row) => sender.sendNow(row)));
       for (const [i, row] of some.entries()) if (areSent[i] === false) left.push(row);
-      if (areSent.includes(false)) await sleep(this.deps.server.env.timers, RETRY_MS);
+      if (areSent.includes(false)) await sleep(this.deps.server.env.timers, retryMs.STEP);
     }
     return left.length === 0;
   }

@@ -18,6 +18,7 @@
  * when everything is on disk and no slot is recovering.
  */
 
+import { Lifetime } from '../background/lifetime.ts';
 import type { DurableValues } from '../schema/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
 import { isStorageError } from '../engine/engine-error.ts';
@@ -56,7 +57,7 @@ export class BootMark {
   private needsRecovery: boolean;
   private wasWeak: boolean;
   private isOutdated = false;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   private constructor(values: BootStore, bootId: string, policy: FsyncPolicy) {
     this.values = values;
@@ -90,11 +91,11 @@ export class BootMark {
 
   /** Records that every slot has been recovered. */
   async recovered(): Promise<void> {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     // Flush first. A recovery after a power failure would fetch only newer versions, not records that were lost under
     // the same version.
     if (this.hasLostRecords || (this.values.getValue(HEALING) ?? '').length > 0) await this.values.flush();
-    if (this.isClosed || this.isOutdated) return;
+    if (this.life.isOver || this.isOutdated) return;
     this.needsRecovery = false;
     await this.values.setValue(HEALING, new Uint8Array(0));
     await this.write(this.wasWeak ? this.text : '');
@@ -102,7 +103,7 @@ export class BootMark {
 
   /** Records that this directory is an older copy, so that the next run fetches the missing writes. */
   async outdated(): Promise<void> {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     this.needsRecovery = true;
     this.isOutdated = true;
     await this.write(OLDER_COPY);
@@ -110,14 +111,14 @@ export class BootMark {
 
   /** Called when `appendfsync` changes. After a weak policy, only a clean stop or the next run clears the mark. */
   async follow(policy: FsyncPolicy): Promise<void> {
-    if (policy === 'always' || this.isClosed) return;
+    if (policy === 'always' || this.life.isOver) return;
     this.wasWeak = true;
     if (!this.needsRecovery) await this.write(this.text);
   }
 
   /** Clears the mark once everything is on disk, unless that takes too long. Requires: the node has stopped writing. */
   async stop(engine: Engine, timers: Env['timers']): Promise<void> {
-    this.isClosed = true;
+    this.life.end();
     if (this.needsRecovery || this.written === '' || engine.refusal !== undefined) return;
     engine.setFsyncPolicy('always');
     const batch = engine.newBatch();

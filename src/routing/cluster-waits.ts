@@ -25,6 +25,7 @@
  * Invariant: a row that is being tried is marked in the table, and a waiter tries one row at a time.
  */
 
+import { retryMs } from '../background/retry.ts';
 import { monotonicMs, sleep, type Timer } from '../env/env.ts';
 import { rowType, type RowType, traitsOf } from '../keyspace/rows/head.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
@@ -48,9 +49,6 @@ import { StartingPoints } from '../dispatch/blocking/starting-points.ts';
 
 /** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
-
-/** When a row is polled again after an error, or if time alone may make an element ready. */
-const POLL_AGAIN_MS = 500;
 
 /**
  * The tries of a command follow one another, and each is a replicated write. So the types of keys that are probably
@@ -296,7 +294,7 @@ export class ClusterWaits implements SharedWaits {
     if (first === undefined || at === undefined) return;
     const type = await this.typeOf(first, at);
     if (type === undefined) {
-      this.poll(row, POLL_AGAIN_MS);
+      this.poll(row, retryMs.UPKEEP);
       return;
     }
     await this.server.pause.over();
@@ -366,13 +364,13 @@ export class ClusterWaits implements SharedWaits {
     // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
     this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
     if (isNothing(reply)) {
-      if (blocks.dependsOnTime?.(args) === true) this.poll(row, POLL_AGAIN_MS);
+      if (blocks.dependsOnTime?.(args) === true) this.poll(row, retryMs.UPKEEP);
       if (blocks.awaitsCreation === true) await this.endIfGone(waiter, row, at);
       return false;
     }
     const mayPass = !isFirst && reply instanceof ErrorReply && isPassing(reply);
     if (isOutage(reply) || (mayPass && !(await this.isTargetWrong(waiter, at, reply)))) {
-      this.poll(row, POLL_AGAIN_MS);
+      this.poll(row, retryMs.UPKEEP);
       return false;
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
@@ -387,7 +385,7 @@ export class ClusterWaits implements SharedWaits {
   /** For a try that has found nothing, which does not tell a missing row from one without news. */
   private async endIfGone(waiter: Waiter, row: RowName, at: number): Promise<void> {
     const type = await this.typeOf(waiter, at);
-    if (type === undefined) this.poll(row, POLL_AGAIN_MS);
+    if (type === undefined) this.poll(row, retryMs.UPKEEP);
     else waiter.ending ??= waiter.notice(type);
   }
 

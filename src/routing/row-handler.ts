@@ -5,6 +5,7 @@
  * Invariant: handlers are synchronous, so all share one view. Each run replaces the view's contents.
  */
 
+import { retryMs } from '../background/retry.ts';
 import { pushAll } from '../util/arrays.ts';
 import { copyInto } from '../util/bytes.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
@@ -100,9 +101,6 @@ function hasLarge(states: States): boolean {
   }
   return false;
 }
-
-/** How long a command waits before it retries after finding a damaged SSTable. */
-const DAMAGED_AGAIN_MS = 50;
 
 /**
  * Thrown if elements of a large collection are in a damaged SSTable of this node. The exception discards the whole
@@ -307,7 +305,7 @@ export class RowHandler {
   }
 
   private missIfDamaged(thrown: unknown): unknown {
-    return isCorruption(thrown) ? new DamagedCopy(() => sleep(this.server.env.timers, DAMAGED_AGAIN_MS)) : thrown;
+    return isCorruption(thrown) ? new DamagedCopy(() => sleep(this.server.env.timers, retryMs.STEP)) : thrown;
   }
 
   /**

@@ -1,6 +1,7 @@
 /** The command line `kvorum changes`. */
 
 import { isUtf8 } from 'node:buffer';
+import { retryMs } from '../background/retry.ts';
 import { changePages } from '../client/changes.ts';
 import { bytesOf } from '../client/replies.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
@@ -23,7 +24,6 @@ import {
 import { exitCode } from './run-tool.ts';
 
 const PATIENCE_MS = 30_000;
-const RETRY_MS = 500;
 
 /** The exit code after NOCURSOR, on which a script can start over. */
 const CURSOR_LOST = 3;
@@ -177,7 +177,7 @@ class AnyNode {
         const message = oneLine(messageOf(error));
         if (!reported.has(message)) parts.printError(`kvorum changes: ${message}; trying again`);
         reported.add(message);
-        await sleep(parts.timers, RETRY_MS / addresses.length);
+        await sleep(parts.timers, retryMs.UPKEEP / addresses.length);
       }
     }
   }

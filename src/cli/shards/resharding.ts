@@ -13,15 +13,12 @@
  * Invariant: a directory is deleted only after its shard has been forgotten, and has said that it holds no data.
  */
 
+import { Backoff } from '../../background/retry.ts';
 import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { must } from '../../util/assert.ts';
 import type { ShardCalls } from './calls.ts';
 import type { Channel } from './channel.ts';
 import type { ShardProcess } from './shard-process.ts';
-
-/** The delay before a step is tried again doubles from the first to the longest. */
-const FIRST_RETRY_MS = 25;
-const LONGEST_RETRY_MS = 5_000;
 
 /** A step that is held up is logged once its delay has reached this. */
 const LOGGED_RETRY_MS = 1_000;
@@ -160,7 +157,8 @@ export class Resharding {
   private async persist<T>(what: string, step: () => Promise<T>): Promise<T> {
     const { timers, log } = this.options.env;
     let logged = '';
-    for (let delayMs = FIRST_RETRY_MS; !this.options.isStopping(); delayMs = Math.min(LONGEST_RETRY_MS, 2 * delayMs)) {
+    for (const backoff = new Backoff({ firstMs: 25, maxMs: 5_000 }); !this.options.isStopping();) {
+      const delayMs = backoff.next();
       try {
         return await step();
       } catch (error) {

@@ -6,6 +6,7 @@
  */
 
 import cluster from 'node:cluster';
+import { Lifetime } from '../../background/lifetime.ts';
 import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
 import { SHARD_NODE_FLAGS } from '../../env/v8-flags.ts';
 import { SHARD_FLAG, type ShardCalls, type ShardSetup, type SupervisorCalls } from './calls.ts';
@@ -43,8 +44,7 @@ export class ShardProcess {
   private servingSinceMs: number | undefined = undefined;
   /** `exited` resolves to whether the exit code was 0. */
   private process: { readonly exited: Promise<boolean>; kill(): void } | undefined = undefined;
-  private restart: Timer | undefined = undefined;
-  private isStopped = false;
+  private readonly life = new Lifetime();
 
   constructor(options: ShardProcessOptions) {
     this.options = options;
@@ -60,8 +60,7 @@ export class ShardProcess {
 
   /** Ends the restarts, for a shard that is about to be stopped. */
   keepDown(): void {
-    this.isStopped = true;
-    this.restart?.cancel();
+    this.life.end();
   }
 
   /** Settles once the process has ended. Rejects if it has failed to stop cleanly. */
@@ -120,11 +119,11 @@ export class ShardProcess {
     const { index, servingSinceMs } = this;
     const { clock, timers, log } = this.options.env;
     this.process = this.configured = this.servingSinceMs = undefined;
-    if (this.isStopped) return;
+    if (this.life.isOver) return;
     if (servingSinceMs !== undefined && monotonicMs(clock) - servingSinceMs >= STABLE_MS) this.failures = 0;
     const delayMs = Math.min(LONGEST_DELAY_MS, FIRST_DELAY_MS * 2 ** this.failures++);
     log.error('a shard has ended; restarting it', { shard: index, reason: failure ?? 'exit code 0', delayMs });
-    this.restart = timers.after(delayMs, () => {
+    this.life.after(timers, delayMs, () => {
       this.restarts++;
       this.spawn().then(
         () => log.info('a shard is serving again', { shard: index }),

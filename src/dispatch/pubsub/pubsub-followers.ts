@@ -8,6 +8,7 @@
  * - A follower that may have missed a change gets no further ones. It is told to drop its copy, until it confirms that.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Timer, Timers } from '../../env/env.ts';
@@ -18,9 +19,6 @@ import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsu
 /** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
 const MAX_CHANNELS = 65_536;
 export const MAX_PATTERNS = 1_024;
-
-/** How often a follower with an outdated copy is told so. */
-const RETRY_MS = 100;
 
 export interface FollowersDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
@@ -121,7 +119,7 @@ export class PubSubFollowers {
 
   private outdate(follower: Follower): void {
     follower.state = 'outdated';
-    this.retry ??= this.deps.timers.after(RETRY_MS, () => {
+    this.retry ??= this.deps.timers.after(retryMs.CATCH_UP, () => {
       this.retry = undefined;
       this.cancelOutdated();
     });

@@ -6,6 +6,7 @@
  * reads as many values ahead as it has already shown, so a short walk reads little in vain.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { kind } from '../log/record.ts';
 import type { CachedBlock } from '../table/block-cache.ts';
@@ -40,7 +41,7 @@ export class ValueLoader {
   /** The value that was last shown or loaded, which stays in the cache. */
   #held: CachedBlock | undefined;
   #windows: ValueWindows | undefined;
-  #isClosed = false;
+  readonly #life = new Lifetime();
 
   constructor(cache: TableCache, fileOf: BlobFiles, reverse: boolean) {
     this.#cache = cache;
@@ -72,7 +73,7 @@ export class ValueLoader {
   }
 
   async load(): Promise<void> {
-    if (this.#isClosed) return;
+    if (this.#life.isOver) return;
     const end = this.#aheadEnd();
     const loads: Promise<void>[] = [];
     /** The ends of the values that are being loaded, by file. */
@@ -96,11 +97,11 @@ export class ValueLoader {
 
   close(): void {
     this.#hold(undefined);
-    this.#isClosed = true;
+    this.#life.end();
   }
 
   #hold(value: CachedBlock | undefined): void {
-    if (this.#isClosed) return;
+    if (this.#life.isOver) return;
     if (value !== undefined) this.#cache.blocks.hold(value);
     if (this.#held !== undefined) this.#cache.blocks.leave(this.#held);
     this.#held = value;

@@ -17,7 +17,8 @@
  * - An estimate only chooses compactions. What they drop is decided record by record (record-sieve.ts).
  */
 
-import { type Log, type Timer, type Timers, tickEnd } from '../../env/env.ts';
+import { Lifetime } from '../../background/lifetime.ts';
+import { type Log, type Timers, tickEnd } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import { LEVELS, type Placed, type Version } from '../manifest/version.ts';
 import { hashKey } from '../table/bloom-filter.ts';
@@ -72,9 +73,8 @@ export class DeadSpace {
   /** The estimate of the last survey. */
   deadBytes = 0;
   readonly #deps: DeadSpaceDeps;
-  readonly #timer: Timer;
   #isRunning = false;
-  #isClosed = false;
+  readonly #life = new Lifetime();
   #writtenBefore = 0;
   /** The state of the store in which the last survey found nothing to do. */
   #surveyed: { readonly version: Version; readonly writtenBytes: number } | undefined;
@@ -82,12 +82,11 @@ export class DeadSpace {
 
   constructor(deps: DeadSpaceDeps) {
     this.#deps = deps;
-    this.#timer = deps.timers.every(deps.options.intervalMs, () => void this.#look());
+    this.#life.own(deps.timers.every(deps.options.intervalMs, () => void this.#look()));
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer.cancel();
+    this.#life.end();
   }
 
   get #version(): Version {
@@ -108,7 +107,7 @@ export class DeadSpace {
         while (await this.#reclaim(options.quiet))
           if (this.#deps.writtenBytes() - writtenBytes >= options.busyBytes) break;
     } catch (error) {
-      if (!this.#isClosed)
+      if (!this.#life.isOver)
         log.warn('failed to reclaim the space of deleted data; will retry', { cause: String(error) });
     } finally {
       this.#isRunning = false;
@@ -222,7 +221,7 @@ export class DeadSpace {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new EngineError('closed', 'the store is closing');
+    if (this.#life.isOver) throw new EngineError('closed', 'the store is closing');
   }
 }
 

@@ -6,7 +6,8 @@
  * restart old tables are due again, in an order that differs from start to start.
  */
 
-import type { Clock, Thread, Threads, Timer, Timers } from '../../env/env.ts';
+import { Lifetime } from '../../background/lifetime.ts';
+import type { Clock, Thread, Threads, Timers } from '../../env/env.ts';
 import type { EngineJob, EngineResult, VerifyResult } from '../engine-thread.ts';
 import type { Level } from '../manifest/level.ts';
 import type { TableMeta } from '../table/format.ts';
@@ -39,17 +40,16 @@ export class Scrub {
   private readonly readMs = new WeakMap<TableMeta, number>();
   /** The index of the table that was considered last. */
   private position: number;
-  private readonly timer: Timer;
   private thread: Thread<EngineJob, EngineResult> | undefined = undefined;
   private running: Promise<void> | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** Since the start. */
   readonly counts = { tables: 0, bytes: 0 };
 
   constructor(options: ScrubOptions) {
     this.options = options;
     this.position = Math.floor(options.clock.wallMs());
-    this.timer = options.timers.every(LOOK_MS, () => this.look());
+    this.life.own(options.timers.every(LOOK_MS, () => this.look()));
   }
 
   /** Reads a table that is due, unless one is being read. */
@@ -63,7 +63,7 @@ export class Scrub {
     this.running = this.read(table, bytesPerSecond).finally(() => {
       this.running = undefined;
       // A large store has more files than a period has looks.
-      if (all.length > PERIOD_MS / LOOK_MS / 4 && this.counts.tables > readBefore && !this.isClosed) this.look();
+      if (all.length > PERIOD_MS / LOOK_MS / 4 && this.counts.tables > readBefore && !this.life.isOver) this.look();
     });
   }
 
@@ -106,8 +106,7 @@ export class Scrub {
   }
 
   async close(): Promise<void> {
-    this.isClosed = true;
-    this.timer.cancel();
+    this.life.end();
     await this.thread?.close();
     await this.running;
   }

@@ -9,6 +9,8 @@
  * - After a failed change of the manifest nothing is changed any more, unless the disk was only full.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { Backoff } from '../../background/retry.ts';
 import { must } from '../../util/assert.ts';
 import { isDiskFull } from '../../env/env.ts';
 import type { Clock, Disk, Log, Threads, Timers } from '../../env/env.ts';
@@ -55,10 +57,6 @@ const MANY_TABLES = 256;
 
 /** Blob files are asked for when a flush has large values of this part of level 1, which is an eighth of a memtable. */
 const MANY_VALUES_PART = 1 / 32;
-
-/** Delay after a failed compaction; doubled each time. */
-const RETRY_MS = 1000;
-const MAX_RETRY_MS = 60_000;
 
 /** How often to check for compactions that are due because of time: age, released snapshots. */
 const LOOK_INTERVAL_MS = 1000;
@@ -129,12 +127,11 @@ export class Tree {
   /** Whether the last piece of work was a step of `blobs`, which takes turns with the compactions. */
   #hasCollected = false;
   #retryAtUs = 0;
-  #retryMs = RETRY_MS;
+  readonly #backoff = new Backoff({ firstMs: 1_000, maxMs: 60_000 });
   /** A manual compaction runs: nothing else is picked. */
   #manual = false;
-  #closed = false;
+  readonly #life = new Lifetime();
   #failure: EngineError | undefined;
-  readonly #look: { cancel(): void };
   readonly scrub: Scrub;
 
   constructor(options: TreeOptions) {
@@ -161,7 +158,7 @@ export class Tree {
       this.pending,
     );
     this.#nextFileNumber = firstFreeNumber(options.manifest);
-    this.#look = options.timers.every(LOOK_INTERVAL_MS, () => this.compactIfDue());
+    this.#life.own(options.timers.every(LOOK_INTERVAL_MS, () => this.compactIfDue()));
     this.scrub = new Scrub({
       ...options,
       tables: () => this.#manifest.state.version.tables,
@@ -319,7 +316,7 @@ export class Tree {
 
   /** Starts the most urgent compaction unless one runs. */
   compactIfDue(): void {
-    if (this.#compacting !== undefined || this.#closed || this.#manual || this.#failure !== undefined) return;
+    if (this.#compacting !== undefined || this.#life.isOver || this.#manual || this.#failure !== undefined) return;
     if (this.#options.clock.monotonicUs() < this.#retryAtUs) return;
     const input = this.#pickerInput();
     // A damaged table may be dropped unread if everything it may have contained is dead.
@@ -360,7 +357,7 @@ export class Tree {
     this.#compacting = work
       .then(
         () => {
-          this.#retryMs = RETRY_MS;
+          this.#backoff.reset();
         },
         (error: unknown) => this.#noteFailure(error),
       )
@@ -373,9 +370,8 @@ export class Tree {
   }
 
   #noteFailure(error: unknown): void {
-    if (this.#closed || this.#failure !== undefined) return;
-    this.#retryAtUs = this.#options.clock.monotonicUs() + this.#retryMs * 1000;
-    this.#retryMs = Math.min(this.#retryMs * 2, MAX_RETRY_MS);
+    if (this.#life.isOver || this.#failure !== undefined) return;
+    this.#retryAtUs = this.#options.clock.monotonicUs() + this.#backoff.next() * 1000;
     this.#options.log.error('a compaction failed; will retry', { cause: String(error) });
     this.#options.onFull(error);
   }
@@ -512,7 +508,7 @@ export class Tree {
     try {
       for (let level = 0; level < LEVELS - 1; level++) {
         while (this.#compacting !== undefined) await this.#compacting;
-        if (this.#closed) return;
+        if (this.#life.isOver) return;
         const isLast = this.#manifest.state.version.levels.slice(level + 1).every((tables) => tables.length === 0);
         if (isLast && level > 0) break;
         const choice = pickWholeLevel(this.#pickerInput(), level);
@@ -532,7 +528,7 @@ export class Tree {
     this.blobs.requestCensus();
     for (;;) {
       while (this.#compacting !== undefined) await this.#compacting;
-      const step = this.#closed ? undefined : this.blobs.step(this.#pickerInput().excluded, true);
+      const step = this.#life.isOver ? undefined : this.blobs.step(this.#pickerInput().excluded, true);
       if (step === undefined) return;
       this.#run(step);
       await step;
@@ -555,7 +551,7 @@ export class Tree {
 
   /** Deletes the files of tables that have no readers left; the next open deletes what remains. */
   unlink(numbers: readonly number[]): void {
-    if (this.#closed || numbers.length === 0) return;
+    if (this.#life.isOver || numbers.length === 0) return;
     const { directory, log } = this.#options;
     const paths = numbers.map((number) => tablePath(directory, number));
     runJob(this.compactors.yielding(), { kind: 'remove', paths }).then(
@@ -569,8 +565,7 @@ export class Tree {
 
   /** Cancels a running compaction, waits for running work, and closes threads, files and manifest. */
   async close(): Promise<void> {
-    this.#closed = true;
-    this.#look.cancel();
+    this.#life.end();
     this.compactors.cancel();
     await this.scrub.close();
     await this.#compacting;

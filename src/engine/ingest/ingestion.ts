@@ -13,6 +13,7 @@
  * One that is abandoned leaves the manifest first.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { assert, must } from '../../util/assert.ts';
 import { type Clock, isDiskFull, type Log, type Timer, type Timers } from '../../env/env.ts';
 import { fromWire } from '../compaction/table-wire.ts';
@@ -80,7 +81,7 @@ export class Ingestion {
   /** The last change of the list or of the last level. They run one at a time. */
   #lastChange: Promise<unknown> = Promise.resolve();
   #compacting: Promise<void> | undefined;
-  #isClosed = false;
+  readonly #life = new Lifetime();
 
   constructor(options: IngestionOptions) {
     this.#options = options;
@@ -101,11 +102,11 @@ export class Ingestion {
 
   giveBack(run: SortedRun): void {
     this.#runsInUse--;
-    if (this.#isClosed) return;
+    if (this.#life.isOver) return;
     run.count = 0;
     this.#spareRuns.push(run);
     this.#spareTimer?.cancel();
-    this.#spareTimer = this.#options.timers.after(SPARE_MS, () => void this.#spareRuns.splice(0));
+    this.#spareTimer = this.#life.after(this.#options.timers, SPARE_MS, () => void this.#spareRuns.splice(0));
   }
 
   /**
@@ -158,13 +159,12 @@ export class Ingestion {
     const { store, log } = this.#options;
     const sequence = store.lastSequence;
     whenDurable(store, sequence)
-      .then(() => (this.#isClosed ? undefined : this.settle(sequence)))
+      .then(() => (this.#life.isOver ? undefined : this.settle(sequence)))
       .catch((error: unknown) => log.debug('failed to settle an ingested SSTable', { cause: String(error) }));
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#spareTimer?.cancel();
+    this.#life.end();
     await this.#lastChange;
   }
 
@@ -262,6 +262,6 @@ export class Ingestion {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new EngineError('closed', 'the store was closed');
+    if (this.#life.isOver) throw new EngineError('closed', 'the store was closed');
   }
 }

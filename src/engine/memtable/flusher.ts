@@ -5,16 +5,14 @@
  * and visible, and only then its WAL file may be used again.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { Backoff } from '../../background/retry.ts';
 import type { Log, Timer, Timers } from '../../env/env.ts';
 import { isDiskFull } from '../../env/env.ts';
 import { EngineError } from '../engine-error.ts';
 import type { Memtable } from './memtable.ts';
 import type { Tree } from '../compaction/tree.ts';
 import type { Wal, WalFile } from '../log/wal.ts';
-
-/** Wait after a failed flush; it doubles with each failure. */
-const RETRY_MS = 500;
-const MAX_RETRY_MS = 10_000;
 
 /** A memtable and the WAL that holds the same records. */
 export type Generation = { readonly memtable: Memtable; readonly walFile: WalFile };
@@ -42,9 +40,9 @@ export class Flusher {
   readonly #options: FlusherOptions;
   #running: Promise<void> | undefined;
   #retry: Timer | undefined;
-  #retryMs = RETRY_MS;
+  readonly #backoff = new Backoff({ firstMs: 500, maxMs: 10_000 });
   #waiters: Waiter[] = [];
-  #closed = false;
+  readonly #life = new Lifetime();
 
   constructor(options: FlusherOptions) {
     this.#options = options;
@@ -72,7 +70,7 @@ export class Flusher {
   }
 
   #start(): void {
-    if (this.#running !== undefined || this.#retry !== undefined || this.#closed) return;
+    if (this.#running !== undefined || this.#retry !== undefined || this.#life.isOver) return;
     if (this.queue.length === 0) return;
     this.#running = this.#flushAll().finally(() => {
       this.#running = undefined;
@@ -81,7 +79,7 @@ export class Flusher {
 
   async #flushAll(): Promise<void> {
     const { tree, wal, beforeFlush, onFlushed, onChange } = this.#options;
-    for (let next = this.queue[0]; next !== undefined && !this.#closed; next = this.queue[0]) {
+    for (let next = this.queue[0]; next !== undefined && !this.#life.isOver; next = this.queue[0]) {
       try {
         // A file must not be used again while groups for it are still to be written.
         await wal.written(next.walFile);
@@ -91,7 +89,7 @@ export class Flusher {
         this.#failed(error);
         return;
       }
-      this.#retryMs = RETRY_MS;
+      this.#backoff.reset();
       this.queue.shift();
       wal.release(next.walFile);
       onFlushed(next.memtable);
@@ -111,19 +109,17 @@ export class Flusher {
     this.#waiters = [];
     for (const waiter of waiters) waiter.reject(error);
     // The failure is permanent, and has already been reported.
-    if (this.#closed || (error instanceof EngineError && error.code !== 'corruption')) return;
+    if (this.#life.isOver || (error instanceof EngineError && error.code !== 'corruption')) return;
     const { log, timers, onChange, onFull } = this.#options;
     log.error('failed to flush a memtable; will retry', { cause: String(error) });
-    this.#retry = timers.after(this.#retryMs, () => this.retry());
-    this.#retryMs = Math.min(this.#retryMs * 2, MAX_RETRY_MS);
+    this.#retry = this.#life.after(timers, this.#backoff.next(), () => this.retry());
     if (isDiskFull(error)) onFull(error);
     onChange();
   }
 
   /** Waits for the running flush and starts no other. Queued memtables stay in the WAL. */
   async close(): Promise<void> {
-    this.#closed = true;
-    this.#retry?.cancel();
+    this.#life.end();
     await this.#running;
     for (const waiter of this.#waiters) waiter.reject(new EngineError('closed', 'the store was closed'));
     this.#waiters = [];

@@ -3,6 +3,7 @@
  * until hundreds of thousands of keys are sorted. A store under heavy writes still sorts only on demand.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { type Memtable, PREFIXES } from './memtable.ts';
 
@@ -31,7 +32,7 @@ export interface IdleSortOptions {
 export class IdleSort {
   readonly #options: IdleSortOptions;
   #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #life = new Lifetime();
 
   constructor(options: IdleSortOptions) {
     this.#options = options;
@@ -40,23 +41,22 @@ export class IdleSort {
   /** To be called after writes. */
   watch(): void {
     const options = this.#options;
-    if (this.#timer !== undefined || this.#isClosed || options.memtable().pendingCount < MANY_KEYS) return;
+    if (this.#timer !== undefined || this.#life.isOver || options.memtable().pendingCount < MANY_KEYS) return;
     const writeCount = options.writeCount();
-    this.#timer = options.timers.after(IDLE_MS, () => this.#sortSlice(writeCount));
+    this.#timer = this.#life.after(options.timers, IDLE_MS, () => this.#sortSlice(writeCount));
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
+    this.#life.end();
   }
 
   #sortSlice(writeCount: number): void {
     const options = this.#options;
     const writes = options.writeCount() - writeCount;
-    const isIdle = !this.#isClosed && writes <= FEW_WRITES;
+    const isIdle = !this.#life.isOver && writes <= FEW_WRITES;
     if (isIdle && !options.memtable().sortPending(0, PREFIXES - 1, SLICE_KEYS, options.pinned)) {
       if (writes === 0) options.timers.atTickEnd(() => this.#sortSlice(writeCount));
-      else this.#timer = options.timers.after(PAUSE_MS, () => this.#sortSlice(writeCount));
+      else this.#timer = this.#life.after(options.timers, PAUSE_MS, () => this.#sortSlice(writeCount));
       return;
     }
     this.#timer = undefined;

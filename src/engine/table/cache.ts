@@ -9,6 +9,7 @@
  * before its checksum has been verified.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import type { Disk, Timers } from '../../env/env.ts';
 import { DiskError, tickEnd } from '../../env/env.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
@@ -84,7 +85,7 @@ export class TableCache {
   readonly #loading = new Map<string, Promise<void>>();
   readonly #spare: ArrayBufferLike[] = [];
   readonly #uses = { count: 0 };
-  #isClosed = false;
+  readonly #life = new Lifetime();
   #turnBytes = 0;
   readonly #newTurn = (): void => {
     this.#turnBytes = 0;
@@ -120,7 +121,7 @@ export class TableCache {
     const known = this.#tables.get(meta.number);
     if (known !== undefined) return known;
     const table = new Table(meta, this.#uses);
-    table.isForgotten = this.#isClosed;
+    table.isForgotten = this.#life.isOver;
     this.#tables.set(meta.number, table);
     return table;
   }
@@ -165,7 +166,7 @@ export class TableCache {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#life.end();
     for (const number of this.#tables.keys()) this.forget(number);
   }
 
@@ -175,7 +176,7 @@ export class TableCache {
    */
   load(table: Table, part: number, extent: Extent = 0): Promise<void> {
     // Readers load until they no longer miss, so a load that succeeded without loading would block the event loop.
-    if (this.#isClosed) return Promise.reject(new EngineError('closed', 'the engine is closed'));
+    if (this.#life.isOver) return Promise.reject(new EngineError('closed', 'the engine is closed'));
     if (table.damage !== undefined) return Promise.reject(table.damage);
     const name = loadName(table, part);
     const running = this.#loading.get(name);

@@ -10,6 +10,7 @@
  * The members also exchange their status (member-statuses.ts), and the uses of keys (use-feed.ts).
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -100,7 +101,7 @@ export class ClusterEviction {
   private readonly informed = new Set<NodeName>();
   private renewUntilMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: ClusterEvictionDeps) {
     this.deps = deps;
@@ -112,7 +113,7 @@ export class ClusterEviction {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.timer?.cancel();
   }
 
@@ -130,7 +131,7 @@ export class ClusterEviction {
 
   /** Tells the members if this node's status has changed, and keeps asking for theirs while eviction is on. */
   announce(): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const { host, env } = this.deps;
     const mustStart = host.isOn && this.timer === undefined;
     if (mustStart) this.timer = env.jobs.every({ name: 'cluster-eviction', intervalMs: POLL_MS }, () => this.poll());
@@ -170,7 +171,7 @@ export class ClusterEviction {
     const { epoch } = this;
     let endsAtMs = this.nowMs() + FENCE_TIMEOUT_MS;
     let isKnown = false;
-    while (this.nowMs() < endsAtMs && !this.isClosed) {
+    while (this.nowMs() < endsAtMs && !this.life.isOver) {
       const others = this.others();
       if (this.status().evictingEpoch >= epoch && statuses.isObeyedByAll(others, epoch)) return true;
       if (!isKnown && statuses.isKnownToMajority(others, epoch)) {
@@ -181,7 +182,7 @@ export class ClusterEviction {
       this.ask(() => true);
       await sleep(this.deps.env.timers, FENCE_POLL_MS);
     }
-    return isKnown && !this.isClosed;
+    return isKnown && !this.life.isOver;
   }
 
   /** A lease needs a majority of all members. While this node needs none, it asks only a few of a large cluster. */
@@ -214,7 +215,7 @@ export class ClusterEviction {
     for (const { id, identity } of view.topology?.members ?? []) {
       if (id === view.self || !isAsked(identity) || !view.supports(id, 'eviction')) continue;
       const answered = (status: Status | undefined): void => {
-        if (status === undefined || this.isClosed) return;
+        if (status === undefined || this.life.isOver) return;
         this.statuses.note(identity, status, this.nowMs(), askedAtMs);
         if (isSame(announced, this.announced)) this.informed.add(identity);
         view.learn(id, status.epoch);

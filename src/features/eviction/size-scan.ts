@@ -4,6 +4,7 @@
  * head is rewritten with the size. That changes neither its value nor its version, so each node does it on its own.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { copyOf } from '../../util/bytes.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
@@ -43,7 +44,7 @@ export class SizeScan {
   readonly sizes = new RowSizes(() => void this.run());
   private readonly deps: SizeScanDeps;
   private running: Promise<void> | undefined = undefined;
-  private isStopped = false;
+  private readonly life = new Lifetime();
   private records = 0;
   private lastFailure = '';
 
@@ -61,7 +62,7 @@ export class SizeScan {
   }
 
   async stop(): Promise<void> {
-    this.isStopped = true;
+    this.life.end();
     await this.running;
   }
 
@@ -71,7 +72,7 @@ export class SizeScan {
     await tickEnd(env.timers);
     // A slot that becomes unscanned meanwhile is added at the end of the set, so this loop reaches it too.
     for (const slot of this.sizes.unscanned) {
-      if (this.isStopped) break;
+      if (this.life.isOver) break;
       try {
         await this.scan(slot);
       } catch (error) {
@@ -101,7 +102,7 @@ export class SizeScan {
         if (lacksSize(head) && unsized.length < MAX_UNSIZED) {
           unsized.push({ key: copyOf(key), generation: head.generation });
         }
-        return !this.isStopped;
+        return !this.life.isOver;
       });
     }
     sizes.endScan(found);
@@ -125,7 +126,7 @@ export class SizeScan {
     let bytes = 0;
     let count = 0;
     try {
-      while (!this.isStopped) {
+      while (!this.life.isOver) {
         try {
           if (!steps.next()) break;
         } catch (thrown) {
@@ -140,7 +141,7 @@ export class SizeScan {
     } finally {
       steps.close();
     }
-    if (!this.isStopped) await this.storeSize(collection, bytes, count);
+    if (!this.life.isOver) await this.storeSize(collection, bytes, count);
   }
 
   /** The collection had `count` elements of `bytes` in all when it was measured, and may have changed since. */

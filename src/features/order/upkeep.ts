@@ -1,14 +1,12 @@
 /** Keeps this node's key order in step with the policies. It sets no timer while there is nothing to do. */
 
+import { retryMs } from '../../background/retry.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import { backfillStep } from './order-backfill.ts';
 import { sweepStaleSlots } from './order-sweep.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { Job, JobContext } from '../../util/jobs.ts';
-
-/** The delay while the store refuses writes, or the feature is not on yet. */
-const RETRY_MS = 1_000;
 
 /** A flush or a move makes many slots stale, one after another. A sweep waits this long, to take them together. */
 const SWEEP_DELAY_MS = 1_000;
@@ -48,7 +46,7 @@ export class Upkeep {
   private follow(): void {
     if (this.tryToFollow()) return;
     this.following ??= this.env.jobs.job({ name: 'order-policies' }, async ({ sleep }) => {
-      do await sleep(RETRY_MS);
+      do await sleep(retryMs.OUTAGE);
       while (!this.tryToFollow());
       this.following = undefined;
     });

@@ -19,6 +19,8 @@
  * - Loading begins only on a node without keys, and finishes only when all slots are loaded.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { DurableValues } from '../../schema/durable-values.ts';
@@ -41,7 +43,6 @@ const RESTORE_VALUE = 'restore';
 
 /** The clock of a node runs ahead by up to six seconds after a restart. A larger difference is a wrong clock. */
 const MAX_CLOCK_WAIT_MS = 10_000;
-const RETRY_MS = 50;
 
 export interface RestoreRecord {
   readonly state: 'loading' | 'restored';
@@ -76,7 +77,7 @@ export class NodeRestore {
   private readonly loaders = new Map<number, PartLoader>();
   /** The last change of the record. Each waits for the previous one, because several tools may work at once. */
   private changing: Promise<unknown> = Promise.resolve();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: NodeRestoreOptions) {
     const { env, keyspace, values } = options;
@@ -176,7 +177,7 @@ export class NodeRestore {
       replica.recall.isSuspended = false;
       env.log.info('restored a backup', { event: 'backup', backup });
     });
-    while (this.isOn && !this.isClosed && !(await this.options.reload())) await sleep(env.timers, RETRY_MS);
+    while (this.isOn && !this.life.isOver && !(await this.options.reload())) await sleep(env.timers, retryMs.STEP);
     if (this.record?.state !== 'loading') this.isOn = false;
   }
 
@@ -193,7 +194,7 @@ export class NodeRestore {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   /** Returns the record, or throws unless this node is loading that backup. */
@@ -236,8 +237,8 @@ export class NodeRestore {
       if (behindMs > MAX_CLOCK_WAIT_MS) {
         throw new CommandError(`ERR this node's clock is ${Math.round(behindMs / 1000)} s behind that of ${whose}`);
       }
-      if (this.isClosed) throw new CommandError('ERR the node is shutting down');
-      await sleep(env.timers, RETRY_MS);
+      if (this.life.isOver) throw new CommandError('ERR the node is shutting down');
+      await sleep(env.timers, retryMs.STEP);
     }
   }
 

@@ -3,6 +3,7 @@
  * as they are (moving-slots.ts), reads stale keys again, and watches the list of masters.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT, slotOf } from '../../schema/slot.ts';
 import { Args } from '../../commands/args.ts';
@@ -19,7 +20,6 @@ import type { SourceFeed } from './source-feed.ts';
 import type { ClusterShard } from './source-shards.ts';
 
 const KEYS_AT_ONCE = 500;
-const RETRY_MS = 1_000;
 
 /** Slots that become held once the streams are applied up to these offsets. */
 interface Settlement {
@@ -95,7 +95,7 @@ export class ClusterSource {
       const reason = `cannot read the keys of a slot that has moved: ${messageOf(error)}`;
       if (reason !== this.readFailure) this.deps.server.env.log.warn(`${reason}; retrying`);
       this.readFailure = reason;
-      this.retryAtMs = this.deps.nowMs() + RETRY_MS;
+      this.retryAtMs = this.deps.nowMs() + retryMs.OUTAGE;
       return false;
     }
   }

@@ -1,5 +1,6 @@
 /** Client connections to the servers of a source. They open on demand, and fail if a server stays silent. */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Word, wordsOf } from '../command-stream.ts';
 import { RemoteError, type RemoteReply, RemoteServer, type ServerAddress } from '../remote-server.ts';
@@ -28,7 +29,7 @@ export class SourceConnections {
   private readonly open = new Map<string, Open>();
   /** Asked first for the masters, so that a silent seed costs only one timeout. */
   private answeredLast: Endpoint | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: Deps, seed: ServerAddress) {
     this.deps = deps;
@@ -79,7 +80,7 @@ export class SourceConnections {
 
   /** Rejects all requests, those in progress and later ones. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.disconnect();
   }
 
@@ -102,7 +103,7 @@ export class SourceConnections {
   }
 
   private checkOpen(): void {
-    if (this.isClosed) throw new Error('the connections to the source were closed');
+    if (this.life.isOver) throw new Error('the connections to the source were closed');
   }
 
   private async require(server: RemoteServer, words: readonly Word[]): Promise<void> {

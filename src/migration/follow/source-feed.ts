@@ -1,5 +1,7 @@
 /** Receives from one master, and reconnects when the link is lost. It applies nothing. */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { messageOf } from '../../env/env.ts';
 import type { ServerAddress } from '../remote-server.ts';
@@ -8,7 +10,6 @@ import { type AppliedPlace, ReceivedStream } from './received-stream.ts';
 import type { Endpoint } from './source-connections.ts';
 import { type SourceEvents, SourceConnection, type StreamPlace } from './source-connection.ts';
 
-const RETRY_MS = 1_000;
 const ACKNOWLEDGE_MS = 1_000;
 
 export interface FeedOptions {
@@ -37,7 +38,7 @@ export class SourceFeed {
   private readonly options: FeedOptions;
   private readonly retry = new Wakeup();
   private streams = 0;
-  private isStopped = false;
+  private readonly life = new Lifetime();
 
   constructor(options: FeedOptions) {
     const { deps, address, place } = options;
@@ -68,7 +69,7 @@ export class SourceFeed {
 
   /** Stops receiving. What was received can still be applied. */
   stop(): void {
-    this.isStopped = true;
+    this.life.end();
     this.reconnect();
   }
 
@@ -87,11 +88,11 @@ export class SourceFeed {
 
   private async run(): Promise<void> {
     const { timers } = this.options.deps.server.env;
-    for (let attempt = 0; !this.isStopped; attempt++) {
+    for (let attempt = 0; !this.life.isOver; attempt++) {
       await this.receive(attempt % 2 === 1);
       this.options.changed();
       if (this.refusal !== undefined) return;
-      const timer = timers.after(RETRY_MS, this.retry.wake);
+      const timer = timers.after(retryMs.OUTAGE, this.retry.wake);
       await this.retry.wait();
       timer.cancel();
     }

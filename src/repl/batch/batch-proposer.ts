@@ -1,5 +1,6 @@
 /** The I/O shell of batch-core.ts and reading-core.ts. It sets the time limits of a batch, and carries its requests. */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import type { BusOutcome } from '../../cluster/bus-core.ts';
 import { busMethod, METHOD_ANSWERED } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
@@ -89,7 +90,7 @@ export class BatchProposer {
   pending = 0;
   readonly running = new InFlight<Proposal, Proposal>(BATCH_WEIGHT);
   readonly fragile = new FragileRows();
-  isClosed = false;
+  private readonly life = new Lifetime();
   /** The latest mark that each other replica has sent. */
   readonly marks = new Map<MemberId, WriteMark>();
   /** The requests of `askUnlessLate` in flight. */
@@ -132,7 +133,7 @@ export class BatchProposer {
     const deadlineMs = coordinator.nowMs() + PHASE_TIMEOUT_MS + transferMs(payload.length);
     const outgoing = { method, priority: priority.CLIENT, deadlineMs, epoch: epoch ?? this.epoch, payload };
     bus.request(view.nameOf(to), outgoing, (outcome) => {
-      if (!this.isClosed) answered(answerOf(outcome));
+      if (!this.life.isOver) answered(answerOf(outcome));
     });
   }
 
@@ -147,9 +148,13 @@ export class BatchProposer {
 
   /** Batches in progress never end. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.impatient.clear();
     this.deps.replica.close();
+  }
+
+  get isClosed(): boolean {
+    return this.life.isOver;
   }
 }
 

@@ -1,5 +1,6 @@
 /** The batches that this replica serves, for this node and for others. It ends the claims of proposers that fall silent. */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import type { Answer } from '../../cluster/bus.ts';
 import type { Timer } from '../../env/env.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -33,7 +34,7 @@ export class BatchReplica {
   /** Oldest first. There are few, since each proposer's admission control limits its commands in flight. */
   private served: readonly ServedRows[] = [];
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: ServedBatchDeps & ServedOffersDeps & { readonly view: ClusterView; readonly peers: Peers }) {
     this.deps = deps;
@@ -114,13 +115,12 @@ export class BatchReplica {
   openOwn(): ClaimSet {
     const set = new ClaimSet(ZERO_VERSION, PHASE_TIMEOUT_MS);
     this.deps.replica.claims.open(set);
-    this.timer ??= this.deps.timers.after(SWEEP_MS, this.sweep);
+    this.timer ??= this.life.after(this.deps.timers, SWEEP_MS, this.sweep);
     return set;
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer?.cancel();
+    this.life.end();
     // A batch that ends resumes those that wait for it, and those are younger.
     for (const batch of this.served.toReversed()) batch.abandon();
   }
@@ -130,12 +130,12 @@ export class BatchReplica {
     request: ClaimRequest,
     epoch: number,
   ): B | undefined {
-    if (this.isClosed) return undefined;
+    if (this.life.isOver) return undefined;
     const batch: B = new Served(this.deps, request, epoch, () => {
       this.served = this.served.filter((each) => each !== batch);
     });
     this.served = [...this.served, batch];
-    this.timer ??= this.deps.timers.after(SWEEP_MS, this.sweep);
+    this.timer ??= this.life.after(this.deps.timers, SWEEP_MS, this.sweep);
     return batch;
   }
 
@@ -151,6 +151,6 @@ export class BatchReplica {
       else this.takeOver(batch);
     }
     const isIdle = this.served.length === 0 && replica.claims.isEmpty;
-    this.timer = isIdle ? undefined : timers.after(SWEEP_MS, this.sweep);
+    this.timer = isIdle ? undefined : this.life.after(timers, SWEEP_MS, this.sweep);
   };
 }

@@ -15,6 +15,7 @@
  * - A single timer serves all timeouts. `RegisterCore` and `ReadCore` limit the number of writes and reads in progress.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { assert } from '../../util/assert.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -140,11 +141,10 @@ export class Coordinator {
   private beginsAtMs = 0;
   private hasBegun = false;
   private readonly catchUp: RowCatchUp;
-  private readonly pulse: Timer;
   private lastPulseMs: number;
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private readonly watched: CoordinatorOptions['watched'];
   /** Counters for INFO. */
   readonly counts = {
@@ -262,7 +262,7 @@ export class Coordinator {
       nowMs: () => this.nowMs(),
     });
     this.lastPulseMs = this.nowMs();
-    this.pulse = env.jobs.every({ name: 'stall-watch', intervalMs: PULSE_MS }, () => this.noteStall());
+    this.life.own(env.jobs.every({ name: 'stall-watch', intervalMs: PULSE_MS }, () => this.noteStall()));
     this.reads = new RowReads({
       ...options,
       history: replica.history,
@@ -388,7 +388,7 @@ export class Coordinator {
    * further write may wait for it to end, which is much cheaper than forwarding.
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
-    if (this.isClosed || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
+    if (this.life.isOver || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
     if (!this.fastPath.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
       return mayWait && this.changeNext(row, task, deadlineMs);
     }
@@ -450,7 +450,7 @@ export class Coordinator {
   private coordinate(row: RowName, task: RowTask, deadlineMs: number): void {
     if (this.leases?.take(row, task, deadlineMs) === true) return;
     const nowMs = this.nowMs();
-    if (this.isClosed || !this.mayBegin(nowMs)) {
+    if (this.life.isOver || !this.mayBegin(nowMs)) {
       this.whenReady(
         deadlineMs,
         () => this.coordinate(row, task, deadlineMs),
@@ -529,10 +529,8 @@ export class Coordinator {
 
   /** Stops the timers. Requests in progress are never answered. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.runner.close();
-    this.pulse.cancel();
-    this.timer?.cancel();
     this.timer = undefined;
     this.early = [];
   }
@@ -555,9 +553,7 @@ export class Coordinator {
           effect.change.done(effect.outcome);
           break;
         case 'pass-on':
-          this.env.timers.after(PASS_ON_MS, () => {
-            if (!this.isClosed) effect.change.passOn?.();
-          });
+          this.life.after(this.env.timers, PASS_ON_MS, () => effect.change.passOn?.());
           break;
         case 'tell-learner':
           effect.change.tellLearner?.(effect.version, effect.learner);
@@ -632,7 +628,7 @@ export class Coordinator {
     answered: (answer: ReplicaAnswer<Uint8Array>) => void,
   ): void {
     if (!isDelta(request.value)) this.deliver(to, request, priority.REPAIR, answered);
-    else if (this.isClosed) answered(REFUSED);
+    else if (this.life.isOver) answered(REFUSED);
     else this.catchUp.deliver(to, request, answered);
   }
 
@@ -665,20 +661,20 @@ export class Coordinator {
 
   private wakeInTime(): void {
     const wantedMs = Math.min(this.fastPath.wakeAtMs, this.register.wakeAtMs, this.reads.wakeAtMs);
-    if (wantedMs >= this.timerAtMs || this.isClosed) return;
+    if (wantedMs >= this.timerAtMs || this.life.isOver) return;
     this.wakeAt(wantedMs);
   }
 
   private wakeAt(atMs: number): void {
     this.timer?.cancel();
     this.timerAtMs = atMs;
-    this.timer = this.env.timers.after(Math.max(0, Math.ceil(atMs - this.nowMs())), this.onTimer);
+    this.timer = this.life.after(this.env.timers, Math.max(0, Math.ceil(atMs - this.nowMs())), this.onTimer);
   }
 
   private readonly onTimer = (): void => {
     this.timer = undefined;
     this.timerAtMs = Number.POSITIVE_INFINITY;
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const nowMs = this.nowMs();
     this.fastPath.wake(nowMs);
     if (this.register.wakeAtMs <= nowMs) this.carryOut(this.register.step({ kind: 'wake' }, nowMs));
@@ -692,7 +688,7 @@ export class Coordinator {
    * requests are already waiting.
    */
   whenReady(deadlineMs: number, start: () => void, overdue: () => void): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     if (this.early.length >= MAX_CHANGES) {
       overdue();
       return;

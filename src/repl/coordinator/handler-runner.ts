@@ -4,6 +4,7 @@
  * complete state, or copies the collection in parts (replica/row-copies.ts).
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -56,7 +57,7 @@ export interface HandlerRunnerOptions {
 
 export class HandlerRunner {
   private readonly options: HandlerRunnerOptions;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** The row whose writes are running. */
   private row: RowName = '';
   private readonly whole: Whole = (state) => this.options.replica.whole(this.row, state);
@@ -66,7 +67,7 @@ export class HandlerRunner {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   /**
@@ -166,8 +167,7 @@ export class HandlerRunner {
       return;
     }
     const { timers, replica, asks } = this.options;
-    timers.after(COPIER_POLL_MS, () => {
-      if (this.isClosed) return;
+    this.life.after(timers, COPIER_POLL_MS, () => {
       if (!core.mayStillAsk(attempt)) this.options.answered(attempt, to, request, UNSENT);
       else {
         // If possible, replace the delta by a reference to this node's copy of the collection, that is, its head and

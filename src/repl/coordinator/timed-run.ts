@@ -1,8 +1,5 @@
 /** Timeouts and the timer interface shared by the operations at levels other than `quorum` (eventual/). */
 
-/** The delay before an operation that got too few answers asks the replicas again. */
-export const RETRY_MS = 10;
-
 /** How long an operation waits for a replica before it treats that replica as unreachable. */
 export const WRITE_PHASE_MS = 1_000;
 

@@ -3,6 +3,7 @@
  * `quorum` confirm their writes this way.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -11,7 +12,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import type { Coordinator } from '../coordinator/coordinator.ts';
 import type { CoordinatorView } from '../coordinator/coordinator-deps.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
-import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
+import { type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 
 export interface HolderRunDeps {
   readonly view: Pick<CoordinatorView, 'replicas'>;
@@ -97,6 +98,6 @@ export class HolderRun implements Run {
     this.mask |= bit;
     if (--this.open > 0 || this.isOver) return;
     if (this.report(this.mask, false)) deps.end(this);
-    else this.dueMs = Math.min(this.deadlineMs, deps.nowMs() + RETRY_MS);
+    else this.dueMs = Math.min(this.deadlineMs, deps.nowMs() + retryMs.REQUEST);
   }
 }

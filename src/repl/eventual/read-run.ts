@@ -1,12 +1,13 @@
 /** One read at a level other than `quorum`. level-runner.ts describes the protocol. */
 
+import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Level } from '../coordinator/level.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer } from '../register/replica-message.ts';
 import { tallyOf, type Tally } from '../register/quorum.ts';
 import { type ElementsSent, type ReadDone, readOutcome } from '../coordinator/row-tasks.ts';
-import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
+import { type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { LevelRunDeps } from './run-deps.ts';
 
@@ -160,7 +161,7 @@ export class ReadRun implements Run {
       this.askUpTo(this.isEnough(this.nearbyMask & ~this.failed) ? this.nearby : this.ranked.length);
     } else if (this.tally.isAll(this.answered | this.failed | this.spared)) {
       if (this.level.name === 'available' && this.answered !== 0) this.finish();
-      else this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS);
+      else this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + retryMs.REQUEST);
     }
   }
 

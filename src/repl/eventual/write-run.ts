@@ -1,5 +1,6 @@
 /** One eventual write. level-runner.ts describes the protocol. */
 
+import { retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { ReadFailure } from '../coordinator/coordinator.ts';
@@ -7,7 +8,7 @@ import { type Level, levelText } from '../coordinator/level.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import { tallyOf, type Tally } from '../register/quorum.ts';
-import { RETRY_MS, type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
+import { type Run, WRITE_PHASE_MS } from '../coordinator/timed-run.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { LevelRunDeps } from './run-deps.ts';
 
@@ -72,7 +73,7 @@ export class WriteRun implements Run {
   wake(nowMs: number): void {
     if (this.refused === 0 || nowMs >= this.deadlineMs || this.tries >= MAX_TRIES) this.judge(true);
     else if (this.levels.hlc.isOnTime()) this.ask();
-    else this.dueMs = Math.min(this.deadlineMs, nowMs + RETRY_MS);
+    else this.dueMs = Math.min(this.deadlineMs, nowMs + retryMs.REQUEST);
   }
 
   private ask(): void {
@@ -214,7 +215,7 @@ export class WriteRun implements Run {
       this.dueMs = Math.min(this.dueMs, levels.nowMs() + AFTER_HINTS_MS);
     }
     if (isAnswered && mayRetry) {
-      this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + RETRY_MS * Math.min(this.tries - 1, 4));
+      this.dueMs = Math.min(this.deadlineMs, levels.nowMs() + retryMs.REQUEST * Math.min(this.tries - 1, 4));
       return;
     }
     if (!isAnswered && !isLate) return;

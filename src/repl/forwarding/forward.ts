@@ -20,6 +20,8 @@
  * - The number of forwarded writes in flight is bounded.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { pooledCopy, textOf } from '../../util/bytes.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
 import type { Asker } from '../../cluster/bus-batch.ts';
@@ -80,9 +82,6 @@ const OWN_COPY_MS = 50;
  */
 const LEARNER_COOLDOWN_MS = 1_000;
 
-/** The pause before a forwarded read is sent again after its answer was lost. */
-const READ_AGAIN_MS = 10;
-
 /**
  * The error text with which a node of any release refuses a forwarded command that it does not know. The node has run
  * no part of the request.
@@ -125,7 +124,7 @@ export class Forwarder implements Asker<Underway> {
   private timerAtMs = Number.POSITIVE_INFINITY;
   /** The number of writes whose answer was lost, and whose outcome is being looked up. */
   private inDoubt = 0;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   readonly outcomes: Outcomes | undefined;
   /** Counters for INFO, since the node started. */
   readonly counts = {
@@ -213,9 +212,8 @@ export class Forwarder implements Asker<Underway> {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.outcomes?.close();
-    this.timer?.cancel();
     this.timer = undefined;
     for (const each of this.underway) each.isOver = true;
     this.underway.length = 0;
@@ -375,9 +373,7 @@ export class Forwarder implements Asker<Underway> {
     if (change.place >= 0) this.remove(change);
     const { task, tracking } = change;
     if (task.recovery === 'read') {
-      this.env.timers.after(READ_AGAIN_MS, () => {
-        if (!this.isClosed) this.sendAgain(change);
-      });
+      this.life.after(this.env.timers, retryMs.REQUEST, () => this.sendAgain(change));
     } else if (tracking !== undefined && this.outcomes !== undefined)
       void this.findOutcome(change, tracking, this.outcomes);
     else this.failAsUncertain(task);
@@ -387,7 +383,7 @@ export class Forwarder implements Asker<Underway> {
     this.inDoubt++;
     const outcome = await outcomes.ofForwarded(tracking, change.clientDeadlineMs);
     this.inDoubt--;
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     if (outcome === 'unknown') this.failAsUncertain(change.task);
     else if (outcome === 'not-applied') this.sendAgain(change);
     else change.task.answered(outcome.result, 0, outcome.result.length);
@@ -455,7 +451,7 @@ export class Forwarder implements Asker<Underway> {
     if (nowMs + delayMs >= this.timerAtMs || this.underway.length === 0) return;
     this.timer?.cancel();
     this.timerAtMs = nowMs + delayMs;
-    this.timer = this.env.timers.after(delayMs, this.onTimer);
+    this.timer = this.life.after(this.env.timers, delayMs, this.onTimer);
   }
 
   private readonly onTimer = (): void => {

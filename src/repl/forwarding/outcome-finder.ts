@@ -22,14 +22,13 @@
  * Searches that run at the same time share their no-op writes, and one query for edges.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { Lineage, type Edge, type Receipt } from '../lineage/edge.ts';
 import type { EdgeQuery } from '../lineage/edge-log.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
-
-/** The pause before a failed no-op write, or a query for a key's recent history, is repeated. */
-const RETRY_MS = 20;
 
 /** How many times a no-op write is repeated without a pause. */
 const QUICK_TRIES = 3;
@@ -105,14 +104,14 @@ export class OutcomeFinder {
   private readonly looks = new Map<RowName, Promise<Fence | undefined>>();
   /** The next queries for the recent history of registers. Until one is sent, other searches can join it. */
   private readonly next = new Map<string, { readonly doubts: Doubt<unknown>[]; readonly known: Promise<Known> }>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: OutcomeFinderDeps) {
     this.deps = deps;
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   async find<T>(doubt: Doubt<T>): Promise<Outcome<T>> {
@@ -125,7 +124,7 @@ export class OutcomeFinder {
       if (fence === undefined) return 'unknown';
       fences.set(row, fence);
     }
-    for (let queries = 0; queries < MAX_QUERIES && !this.isClosed; queries++) {
+    for (let queries = 0; queries < MAX_QUERIES && !this.life.isOver; queries++) {
       const outcome = await this.judge(doubt, fences, await this.query(doubt, queries > 0));
       if (outcome !== 'unknown' || deps.nowMs() >= doubt.deadlineMs) return outcome;
     }
@@ -137,7 +136,7 @@ export class OutcomeFinder {
     { coveredRow, expiry, deadlineMs, isWanted }: Doubt<unknown>,
   ): Promise<Fence | undefined> {
     const { deps } = this;
-    for (let tries = 0; !this.isClosed && deps.nowMs() < deadlineMs; tries++) {
+    for (let tries = 0; !this.life.isOver && deps.nowMs() < deadlineMs; tries++) {
       if (isWanted?.() === false) break;
       // If the register is a lease's journal, first make a no-op write of a key under that lease. This revokes the
       // lease if its leaseholder is gone. Before the revocation, the no-op write of the journal could fail, because
@@ -147,7 +146,7 @@ export class OutcomeFinder {
       if (fence !== undefined && fence.version.stamp > expiry) return fence;
       // The no-op write was begun for an older search, has used a cached ballot, or comes from a clock that is behind.
       if (fence !== undefined) deps.pass(row, expiry);
-      if (tries >= QUICK_TRIES) await deps.sleep(RETRY_MS);
+      if (tries >= QUICK_TRIES) await deps.sleep(2 * retryMs.REQUEST);
     }
     return undefined;
   }
@@ -167,7 +166,7 @@ export class OutcomeFinder {
     let next = this.next.get(name);
     if (next === undefined) {
       const doubts: Doubt<unknown>[] = [];
-      const known = this.deps.sleep(isThorough ? RETRY_MS : 0).then(() => {
+      const known = this.deps.sleep(isThorough ? 2 * retryMs.REQUEST : 0).then(() => {
         this.next.delete(name);
         return this.ask(origin, doubts, isThorough);
       });

@@ -20,6 +20,7 @@
  *   them. (When late-hints.ts has applied or discarded a hint, the shell reports the hint as accepted.)
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -44,9 +45,6 @@ const DELIVERY_WINDOW = 64;
  * Hints that have been sent stay at the front of a replica's delivery queue. They are cut off once there are this many.
  */
 const QUEUE_SLACK = 8_192;
-
-/** The wait before a hint is sent again after a temporary refusal. */
-const HINT_RETRY_MS = 1_000;
 
 /**
  * Once a replica has refused this many hints in a row, for example because its disk is full, it is sent only one hint
@@ -156,7 +154,7 @@ const DEFAULT_LIMITS: HintLimits = {
   maxBytes: MAX_HINT_BYTES,
   maxTargetBytes: MAX_TARGET_BYTES,
   window: DELIVERY_WINDOW,
-  retryMs: HINT_RETRY_MS,
+  retryMs: retryMs.OUTAGE,
 };
 
 export class HintCore {

@@ -19,6 +19,7 @@
  *   because a hint for it could not be stored.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { PacedQueue } from '../../background/paced-queue.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -103,7 +104,7 @@ export class Hints {
    */
   private readonly displaced = new Set<MemberId>();
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private readonly stop: () => void;
   /** Totals since this node started. */
   readonly counts = { kept: 0, delivered: 0, redirected: 0, dropped: 0, settled: 0 };
@@ -128,7 +129,7 @@ export class Hints {
     upper[upper.length - 1] = (upper.at(-1) ?? 0) + 1;
     const cursor = this.store.cursor({ lower: HINT_PREFIX, upper });
     try {
-      for (let count = 1; !this.isClosed; count++) {
+      for (let count = 1; !this.life.isOver; count++) {
         const step = cursor.next();
         if (step === lookup.ABSENT) break;
         if (step === lookup.MISS) await cursor.load();
@@ -157,7 +158,7 @@ export class Hints {
    * durable as soon as all of the engine's writes so far are durable.
    */
   keep(target: MemberId, row: RowName, version: Version, state: Uint8Array | undefined, loose = false): boolean {
-    if (this.store.refusal !== undefined || this.isClosed) {
+    if (this.store.refusal !== undefined || this.life.isOver) {
       this.counts.dropped++;
       return false;
     }
@@ -244,10 +245,9 @@ export class Hints {
 
   /** Stops delivery. The hints stay on disk for the next start. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.deliveries.clear();
     this.stop();
-    this.timer?.cancel();
   }
 
   // --- effects -----------------------------------------------------------------------------------------------------
@@ -257,7 +257,7 @@ export class Hints {
    * row's state to store in the hint. Returns false if the write to the engine failed.
    */
   private step(event: HintEvent, state?: Uint8Array): boolean {
-    if (this.isClosed) return false;
+    if (this.life.isOver) return false;
     const effects = this.core.step(event, monotonicMs(this.env.clock));
     const { batch } = this;
     batch.clear();
@@ -415,8 +415,8 @@ export class Hints {
 
   private watch(target: MemberId): void {
     if (!this.targets.has(target)) this.targets.set(target, false);
-    if (this.timer !== undefined || this.isClosed) return;
-    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.checkTargets());
+    if (this.timer !== undefined || this.life.isOver) return;
+    this.timer = this.life.after(this.env.timers, REACH_INTERVAL_MS, () => this.checkTargets());
   }
 
   private checkTargets(): void {
@@ -431,8 +431,8 @@ export class Hints {
       }
       if (this.core.count(target) === 0 && reachable && this.core.isComplete(target)) this.forget(target);
     }
-    if (this.targets.size === 0 || this.isClosed) return;
-    this.timer = this.env.timers.after(REACH_INTERVAL_MS, () => this.checkTargets());
+    if (this.targets.size === 0 || this.life.isOver) return;
+    this.timer = this.life.after(this.env.timers, REACH_INTERVAL_MS, () => this.checkTargets());
   }
 
   /** Stops checking the reachability of a replica that has no hints left. The next hint for it restarts the checks. */

@@ -13,6 +13,7 @@
  * - A key's record is removed only when all its writes are known to be merged.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { joinPending, type PendingSiblings } from '../../keyspace/versions/pending-siblings.ts';
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -24,9 +25,6 @@ const MAX_IN_FLIGHT = 64;
 /** How many keys are examined after a timer event, and after the end of a delivery. */
 const EXAMINED_PER_WAKE = 1_024;
 const EXAMINED_PER_ANSWER = 4;
-
-/** The pause after a failed delivery. */
-export const RETRY_MS = 250;
 
 export type PendingEvent =
   /** A record that an earlier run has stored. `bytes` is its size. */
@@ -149,7 +147,7 @@ export class PendingCore {
     this.inFlight--;
     if (!isMerged) {
       entry.isLate = true;
-      entry.dueMs = nowMs + RETRY_MS;
+      entry.dueMs = nowMs + retryMs.DELIVERY;
       return [];
     }
     entry.sent = undefined;

@@ -10,6 +10,7 @@
  * All records are also kept in memory, so that reads can show them. A record may contain writes that have been merged.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
@@ -64,7 +65,7 @@ export class PendingWrites {
   /** The clients that wait for the next delivery of each row. */
   private readonly waiters = new Map<RowName, Waiter[]>();
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** Totals since this node started. */
   private readonly counts = { siblingWritesStored: 0, siblingDeliveries: 0 };
 
@@ -122,7 +123,7 @@ export class PendingWrites {
     const record = encodePending(core.recordWith(row, write));
     const bytes = row.length + record.length;
     const isFull = core.size >= MAX_PENDING_KEYS || core.bytes + bytes > MAX_PENDING_BYTES;
-    if (this.isClosed || isFull || bytes > MAX_RECORD_BYTES || !this.put(row, record)) return false;
+    if (this.life.isOver || isFull || bytes > MAX_RECORD_BYTES || !this.put(row, record)) return false;
     this.counts.siblingWritesStored++;
     this.options.onWrite();
     const waiting = this.waiters.get(row);
@@ -151,24 +152,23 @@ export class PendingWrites {
 
   /** Stops delivery. The records stay on disk for the next start. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     if (this.size > 0) {
       const message =
         'this node stops with undelivered writes to keys with siblings; they are lost unless it starts again';
       this.options.env.log.warn(message, { keys: this.size });
     }
-    this.timer?.cancel();
   }
 
   private step(event: PendingEvent): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const { clock, timers } = this.options.env;
     for (const effect of this.core.step(event, monotonicMs(clock))) {
       if (effect.kind === 'deliver') void this.deliver(effect);
       // If the record cannot be removed, the next run delivers it again, which has no effect.
       else this.put(effect.row, undefined);
     }
-    if (this.core.size > 0) this.timer ??= timers.after(WAKE_INTERVAL_MS, this.wake);
+    if (this.core.size > 0) this.timer ??= this.life.after(timers, WAKE_INTERVAL_MS, this.wake);
   }
 
   private readonly wake = (): void => {

@@ -1,5 +1,6 @@
 /** Ends a wait for another replica as soon as that replica is late or down (cluster/peer-delays.ts). */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { type ClusterView, type DelayView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Timer, Timers } from '../../env/env.ts';
@@ -10,7 +11,7 @@ export class LatePeers {
   private readonly view: View;
   private readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   private readonly checks = new Set<() => void>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(view: View, timers: LatePeers['timers']) {
     this.view = view;
@@ -34,8 +35,7 @@ export class LatePeers {
       late();
     };
     const probeLater = (): Timer =>
-      timers.after(Math.ceil(view.patienceMs(member)), () => {
-        if (this.isClosed) return;
+      this.life.after(timers, Math.ceil(view.patienceMs(member)), () => {
         view.probe(member);
         timer = probeLater();
         check();
@@ -58,11 +58,11 @@ export class LatePeers {
   check(): void {
     if (this.checks.size === 0) return;
     this.timers.atTickEnd(() => {
-      if (!this.isClosed) for (const check of this.checks) check();
+      if (!this.life.isOver) for (const check of this.checks) check();
     });
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 }

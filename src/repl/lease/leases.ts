@@ -6,6 +6,7 @@
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
@@ -50,11 +51,10 @@ export class Leases implements RowLeases {
   /** The leases that have ended within `handBackMs`. */
   private readonly ended = new Set<Lease>();
   private readonly demand = new LeaseDemand();
-  private readonly reviewTimer: Timer;
   private readonly unsubscribe: () => void;
   /** The journals, by home slot, that this node could not get closed yet, because it had a lease there. */
   private readonly wanted = new Map<number, Version>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** Some lease waits for the writes in flight to end. */
   private awaitsChangeEnd = false;
   /** The node is shutting down, and starts no more leases. */
@@ -107,9 +107,11 @@ export class Leases implements RowLeases {
       this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
       if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
     });
-    this.reviewTimer = env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
-      for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
-    });
+    this.life.own(
+      env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
+        for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
+      }),
+    );
   }
 
   /** The number of queued writes and transactions, plus the rounds in flight. */
@@ -152,8 +154,7 @@ export class Leases implements RowLeases {
   /** Stops the periodic review and ignores further topology changes. */
   close(): void {
     this.isFinishing = true;
-    this.isClosed = true;
-    this.reviewTimer.cancel();
+    this.life.end();
     this.unsubscribe();
     this.follower.close();
     this.deps.late.close();
@@ -171,7 +172,7 @@ export class Leases implements RowLeases {
   met(name: string, isHealthy: boolean): void {
     const { view, late } = this.deps;
     late.check();
-    if (this.isClosed || !isHealthy) return;
+    if (this.life.isOver || !isHealthy) return;
     const isStranded = (member: MemberId): boolean =>
       view.nameOf(member) === name && !view.supports(member, 'rejoining');
     this.closeWhere(({ replicas }) => distinctReplicas(replicas).some(isStranded));

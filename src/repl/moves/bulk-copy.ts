@@ -16,6 +16,7 @@
  * A slot that cannot be verified or sent is left to the lists of move-core.ts, as if there were no bulk copy.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -49,7 +50,6 @@ const COMPARISONS = 4;
  */
 const PATIENCE_MS = 5_000;
 const MAX_ATTEMPT_MS = 1_000;
-const RETRY_MS = 50;
 
 /** A majority is fenced when a copy begins. It waits this long for the other healthy replicas, and checks at this interval. */
 const FENCE_WAIT_MS = 200;
@@ -113,7 +113,7 @@ export class BulkCopy {
       }
       const [beganMs, before] = [monotonicMs(clock), fill.stored.size];
       if (source !== undefined) await this.occupying([source, target], () => this.attempt(fill, source));
-      if (open.size > 0) await sleep(timers, RETRY_MS);
+      if (open.size > 0) await sleep(timers, retryMs.STEP);
       wastedMs = fill.stored.size > before ? 0 : wastedMs + Math.min(MAX_ATTEMPT_MS, monotonicMs(clock) - beganMs);
     }
     return fill.stored;

@@ -9,6 +9,7 @@
  *   hide some of them, and so closes the snapshot.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import type { ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -74,7 +75,7 @@ interface OpenSnapshot {
 export class BulkSource implements RowListener {
   private readonly options: BulkSourceOptions;
   private readonly snapshots = new Map<number, OpenSnapshot>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** Single writes do not concern a snapshot. */
   readonly isListening = false;
 
@@ -106,13 +107,13 @@ export class BulkSource implements RowListener {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     for (const open of this.snapshots.values()) this.release(open);
   }
 
   private serves(slots: readonly number[], epoch: number): boolean {
     const { replica, view } = this.options;
-    return !this.isClosed && ownsAll(replica, view.topology, slotRanges(slots), epoch);
+    return !this.life.isOver && ownsAll(replica, view.topology, slotRanges(slots), epoch);
   }
 
   private async describe(
@@ -139,7 +140,7 @@ export class BulkSource implements RowListener {
     const untilMs = monotonicMs(env.clock) + WORK_MS;
     for (const slot of slots) {
       if (trees.isKnown(slot)) continue;
-      if (this.isClosed || monotonicMs(env.clock) > untilMs) return;
+      if (this.life.isOver || monotonicMs(env.clock) > untilMs) return;
       const beganMs = monotonicMs(env.clock);
       await this.options.know(slot);
       await env.jobs.pace(copyJobOf(view, slot), monotonicMs(env.clock) - beganMs);

@@ -8,6 +8,7 @@
  *   or was cancelled stores nothing.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { JobSpec } from '../../util/jobs.ts';
@@ -49,7 +50,7 @@ export class BulkTarget {
   /** By the name of the source and the id of its snapshot. */
   private readonly copies = new Map<string, ArrivingCopy>();
   private waitingBytes = 0;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: BulkTargetOptions) {
     this.options = options;
@@ -64,7 +65,7 @@ export class BulkTarget {
     const header = new ByteReader(payload);
     const name = `${from} ${header.u64()}`;
     const number = header.u32();
-    if (number === 0 && !this.isClosed && !this.copies.has(name)) {
+    if (number === 0 && !this.life.isOver && !this.copies.has(name)) {
       this.copies.set(name, new ArrivingCopy(this.options, epoch, mayHold, () => this.copies.delete(name)));
     }
     const copy = this.copies.get(name);
@@ -76,7 +77,7 @@ export class BulkTarget {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     for (const copy of this.copies.values()) copy.end();
   }
 

@@ -35,6 +35,7 @@
  * topology.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import { DueHeap } from '../../cluster/due-heap.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -48,12 +49,8 @@ const LIST_LIMIT = 256;
 /** How many rows a move copies or rewrites at once. The limit leaves capacity for clients. */
 const SETTLE_WINDOW = 16;
 
-/**
- * `MOVE_TIMEOUT_MS` is how long a move waits for a replica's answer. `MOVE_RETRY_MS` is its delay before it retries a
- * failed request or copy.
- */
+/** How long a move waits for a replica's answer. */
 const MOVE_TIMEOUT_MS = 1_000;
-const MOVE_RETRY_MS = 50;
 
 /**
  * A move compares the row lists of the slot's current replicas. Before it handles a row, it waits for the list of every
@@ -120,7 +117,7 @@ const DEFAULT_LIMITS: MoveLimits = {
   listLimit: LIST_LIMIT,
   settleWindow: SETTLE_WINDOW,
   timeoutMs: MOVE_TIMEOUT_MS,
-  retryMs: MOVE_RETRY_MS,
+  retryMs: retryMs.STEP,
 };
 
 /**

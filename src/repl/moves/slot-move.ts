@@ -29,6 +29,7 @@
  * - A batch may be cancelled at any moment, because the next attempt starts from scratch.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
@@ -62,12 +63,6 @@ const BATCH_SETTLE_WINDOW = 64;
  * it reads the rows.
  */
 const LIST_ROWS = 96;
-
-/**
- * At the end of a move, the incoming replicas must promise the highest ballot that the current ones had promised. Those
- * that have not done so are asked again after this delay.
- */
-const RAISE_RETRY_MS = 50;
 
 export interface SlotBatch {
   /** The slots to move, in ascending order. There are at most `MAX_BATCH_SLOTS`. */
@@ -264,7 +259,7 @@ export class SlotMove {
           this.cancel();
           this.done();
         } else if (open === 0) {
-          this.raiseTimer = this.deps.env.timers.after(RAISE_RETRY_MS, () => this.raise());
+          this.raiseTimer = this.deps.env.timers.after(retryMs.STEP, () => this.raise());
         }
       });
       if (this.over) return;

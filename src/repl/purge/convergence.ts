@@ -15,6 +15,7 @@
  * the watermark.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import { listOf, slotRanges } from '../replica/slot-list.ts';
@@ -29,7 +30,6 @@ import { isUnknownAt, type TreeRequest, unequalSlots } from '../repair/tree-answ
  * falls between two writes and finds the digests equal.
  */
 const ATTEMPTS = 5;
-const RETRY_MS = 100;
 
 /**
  * The most slots whose rows this node compares one by one with another replica. If the digests of more slots differ,
@@ -106,7 +106,7 @@ export class Convergence {
     let unequal = slots;
     let busy: readonly number[] = [];
     for (let attempt = 0; attempt < ATTEMPTS && unequal.length > 0; attempt++) {
-      if (attempt > 0) await sleep(env.timers, RETRY_MS);
+      if (attempt > 0) await sleep(env.timers, retryMs.CATCH_UP);
       const request = { kind: 'digests', slots: slotRanges(unequal) } as const;
       const [here, there] = await Promise.all([askTrees(self, request), askTrees(replica, request)]);
       const left = unequalSlots(unequal, here, there);

@@ -7,6 +7,7 @@
  * Invariants: a call asks each member at most once per round, and its rounds are bounded.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CallOptions, Peers } from '../../cluster/peers.ts';
@@ -29,9 +30,6 @@ import { type QuorumPlan, QuorumPlans } from './quorum-plans.ts';
  * move, it may simply not have known the request's topology epoch yet.
  */
 const MAX_ROUNDS = 8;
-
-/** The delay before the replicas are asked a second time. It doubles with each further round. */
-const RETRY_MS = 20;
 
 /** How long one member may take to answer. It may have to read from disk. */
 export const ROUND_TIMEOUT_MS = 5_000;
@@ -176,7 +174,7 @@ export class SlotQuorums {
     for (;;) {
       const resolution = await this.locks.resolveLock(row, lock, deadlineMs);
       if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
-      await this.backOff(RETRY_MS);
+      await this.backOff(2 * retryMs.REQUEST);
     }
   }
 
@@ -188,7 +186,7 @@ export class SlotQuorums {
     const failed = new Set<MemberId>();
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const isHedge = round === 1 && [...failed].some((member) => this.view.isLate(member));
-      if (round > 0 && !isHedge) await this.backOff(RETRY_MS * 2 ** (round - 1));
+      if (round > 0 && !isHedge) await this.backOff(2 * retryMs.REQUEST * 2 ** (round - 1));
       const { topology } = this.view;
       if (topology === undefined) continue;
       let byMember = this.plans.of(topology.slots, slots, failed);

@@ -7,6 +7,7 @@
  * `PAUSE_MS`, because such a write may cost an fsync.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { copyOf, EMPTY, equalBytes } from '../../util/bytes.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -45,7 +46,7 @@ export class PeerProgress {
   private pause: Timer | undefined = undefined;
   /** The store's write count when the first report of this tick arrived, or undefined if none has arrived. */
   private writesBefore: number | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private readonly endTick = (): void => {
     const hasWritten = this.writesBefore !== this.options.store.writeCount;
     this.writesBefore = undefined;
@@ -68,8 +69,7 @@ export class PeerProgress {
 
   close(): void {
     this.store();
-    this.isClosed = true;
-    this.pause?.cancel();
+    this.life.end();
   }
 
   /**
@@ -111,7 +111,7 @@ export class PeerProgress {
 
   private storeAndPause(): void {
     if (!this.store()) return;
-    this.pause = this.options.timers.after(PAUSE_MS, () => {
+    this.pause = this.life.after(this.options.timers, PAUSE_MS, () => {
       this.pause = undefined;
       this.storeAndPause();
     });
@@ -120,7 +120,7 @@ export class PeerProgress {
   /** Writes the reports that are not stored yet. Returns false if there was nothing to write. */
   private store(): boolean {
     const { batch, unstored } = this;
-    if (this.isClosed) return false;
+    if (this.life.isOver) return false;
     batch.clear();
     for (const { key, report } of unstored) batch.put(key, report);
     if (batch.count === 0) return false;

@@ -28,17 +28,13 @@
  * first membership message instead.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Env, Timer } from '../../env/env.ts';
-
-/**
- * At startup, this node asks the other members whether its data directory was rolled back. Members that have not
- * answered are asked again at this interval.
- */
-const RETRY_MS = 50;
 
 /**
  * The interval at which this node keeps sending RUN after the members have confirmed its data directory. These requests
@@ -88,7 +84,7 @@ export class RollCall {
   private rounds = 0;
   /** Whether the first request to each neighbour has ended. */
   private hasAskedNeighbours = false;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: RollCallOptions) {
     this.options = options;
@@ -101,9 +97,8 @@ export class RollCall {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.stopListening?.();
-    this.timer?.cancel();
   }
 
   /**
@@ -113,7 +108,7 @@ export class RollCall {
   reached(name: string): void {
     const id = this.options.view.topology?.members.find(({ identity }) => identity === name)?.id;
     const called = id === undefined ? undefined : this.called.get(id);
-    if (id !== undefined && called !== undefined && !this.isClosed) this.call(id, called);
+    if (id !== undefined && called !== undefined && !this.life.isOver) this.call(id, called);
   }
 
   /**
@@ -155,7 +150,7 @@ export class RollCall {
    */
   private round(): void {
     const { env, recall } = this.options;
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const members = this.others();
     const isWaiting = this.isWaiting;
     this.hasAskedNeighbours ||= this.haveNeighboursEnded();
@@ -174,8 +169,10 @@ export class RollCall {
         },
       );
     }
-    this.timer = env.timers.after(this.isWaiting || !this.hasAskedNeighbours ? RETRY_MS : REPORT_INTERVAL_MS, () =>
-      this.round(),
+    this.timer = this.life.after(
+      env.timers,
+      this.isWaiting || !this.hasAskedNeighbours ? retryMs.STEP : REPORT_INTERVAL_MS,
+      () => this.round(),
     );
   }
 
@@ -209,7 +206,7 @@ export class RollCall {
     this.options.ask(id, (answer) => {
       called.isUnderway = false;
       called.isAnswered = answer !== 'missed';
-      if (this.isClosed) return;
+      if (this.life.isOver) return;
       if (answer !== 'missed' || called.state === 'asked') called.state = answer;
       if (answer !== 'later') this.confirmSlots();
     });

@@ -43,6 +43,8 @@
  * - An unfinished recovery starts over after a restart, because the persistent flag `boot` stays set.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { maxOf } from '../../util/arrays.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -91,9 +93,6 @@ const LIST_ROWS = 1_024;
 const READ_WINDOW = 32;
 
 const TIMEOUT_MS = 2_000;
-
-/** The delay before starting over after a failure. */
-const RECOVERY_RETRY_MS = 100;
 
 export interface RecoveryOptions {
   readonly env: Pick<Env, 'timers' | 'log'>;
@@ -148,7 +147,7 @@ interface Attempt {
 
 export class SlotRecovery {
   private readonly options: RecoveryOptions;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private running: Promise<void> | undefined = undefined;
   private promisedBefore: Version;
   /** Has a 1 for each slot that has lost records while this process ran, until it is recovered. */
@@ -195,11 +194,11 @@ export class SlotRecovery {
 
   private async recoverAll(): Promise<void> {
     const { replica, env } = this.options;
-    while (!this.isClosed && (replica.isUndecided || replica.recall.recoveringSlots > 0)) {
-      if (!(await this.recoverSome()) && !this.isClosed) await sleep(env.timers, RECOVERY_RETRY_MS);
+    while (!this.life.isOver && (replica.isUndecided || replica.recall.recoveringSlots > 0)) {
+      if (!(await this.recoverSome()) && !this.life.isOver) await sleep(env.timers, retryMs.CATCH_UP);
     }
     // If the node is shutting down, never resolve: the caller would record the interrupted recovery as complete.
-    if (this.isClosed) await new Promise<void>(() => undefined);
+    if (this.life.isOver) await new Promise<void>(() => undefined);
   }
 
   /** Makes one attempt to recover each batch of slots. Returns false if no batch was recovered. */
@@ -211,7 +210,7 @@ export class SlotRecovery {
     const hasMoved = (slot: number): boolean => view.topology?.slots[slot]?.since !== planned?.slots[slot]?.since;
     for (const batch of this.batches()) {
       // A batch must not be recovered from replicas that its slots have left since the batches were made.
-      if (this.isClosed || batch.slots.some(hasMoved)) break;
+      if (this.life.isOver || batch.slots.some(hasMoved)) break;
       if (postponed.has(batch.name)) continue;
       if (await this.recover(batch)) isAnyDone = true;
       // This batch has failed, and one of its slots may store the journal of a wide lease. That lease can keep
@@ -223,7 +222,7 @@ export class SlotRecovery {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   /** Returns the slots that can be recovered now, in batches with the same replicas. */
@@ -283,7 +282,7 @@ export class SlotRecovery {
     if (!(await this.dropGone(floors, listed)) || !(await this.completed(slots))) return false;
     const now = view.topology;
     const isSame = slots.every((slot, at) => now?.slots[slot]?.since === since[at]);
-    if (!isSame || this.isClosed || losses !== this.losses) return false;
+    if (!isSame || this.life.isOver || losses !== this.losses) return false;
     assert(attempt.restoring === 0, 'a recovery ends only once every fetched row is durable');
     assert(promisedBefore === this.promisedBefore, 'the other replicas have promised all that this one may have lost');
     for (const slot of slots) this.losing[slot] = 0;
@@ -406,7 +405,7 @@ export class SlotRecovery {
         });
         const version = ceilingVersion(floor);
         for (const row of gone) {
-          if (this.isClosed || !(await replica.recall.restore(row, version, deletedRowState(version)))) return false;
+          if (this.life.isOver || !(await replica.recall.restore(row, version, deletedRowState(version)))) return false;
         }
       }
       await adoptFloors?.(floors);
@@ -431,7 +430,7 @@ export class SlotRecovery {
     for (;;) {
       const request = encodeListRequest({ slots, database: ANY_DATABASE, deleted: true, limit: LIST_ROWS, after });
       const answer = await this.ask(from, { kind: 'list', request }, attempt.epoch);
-      const list = this.isClosed ? undefined : listOf(answer, from.id, env.log);
+      const list = this.life.isOver ? undefined : listOf(answer, from.id, env.log);
       if (list === undefined) return false;
       for (const { name } of list.rows) listed.add(name);
       if (!(await inWindows(list.rows, ({ name, version }) => this.copyRow(from, name, version, attempt))))
@@ -480,7 +479,7 @@ export class SlotRecovery {
 
   private async read(from: Source, row: RowName, { epoch }: Attempt): Promise<ReplicaAnswer<Uint8Array> | undefined> {
     const answer = await this.ask(from, { kind: 'read', row }, epoch);
-    return answer === undefined || this.isClosed ? undefined : decodeAnswer(answer);
+    return answer === undefined || this.life.isOver ? undefined : decodeAnswer(answer);
   }
 
   private ask({ id, method }: Source, request: RecallRequest, epoch: number): Promise<Uint8Array | undefined> {

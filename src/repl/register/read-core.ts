@@ -20,6 +20,7 @@
  * the state that was read for that version.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { InFlight } from './in-flight.ts';
@@ -38,9 +39,6 @@ import {
 
 /** The maximum number of concurrent reads at this coordinator. Further reads fail before anything is sent. */
 export const MAX_READS = 100_000;
-
-/** The delay before a retry when too few replicas could answer. */
-export const READ_RETRY_MS = 10;
 
 /** How long a round waits for a quorum of answers before it is retried. */
 const READ_PHASE_TIMEOUT_MS = 1_000;
@@ -457,7 +455,7 @@ export class ReadCore<V> {
       return;
     }
     work.phase = 'backoff';
-    work.dueMs = Math.min(work.deadlineMs, nowMs + READ_RETRY_MS);
+    work.dueMs = Math.min(work.deadlineMs, nowMs + retryMs.REQUEST);
   }
 
   // --- helpers -------------------------------------------------------------------------------------------------------

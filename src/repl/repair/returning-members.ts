@@ -9,6 +9,7 @@
  * Invariants: nobody is behind when a whole cluster starts. No return counts for longer than `MAX_RETURN_MS`.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -64,7 +65,7 @@ export class ReturningMembers {
   /** What other members have said about this node's own return. */
   private readonly reports = new Map<NodeName, { readonly owes: boolean; readonly atMs: number }>();
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: ReturningMembersDeps) {
     this.deps = deps;
@@ -104,8 +105,7 @@ export class ReturningMembers {
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer?.cancel();
+    this.life.end();
   }
 
   /** After a broken link, each end has seen the other go. The one that hears of it first stands back. */
@@ -135,10 +135,10 @@ export class ReturningMembers {
 
   private publish(): void {
     const { deps, returns, reports } = this;
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const names = [...returns].filter(([, { isBehind }]) => isBehind).map(([name]) => name);
     deps.setBehind(this.isBehind ? [deps.peers.self, ...names] : names);
-    if (returns.size + reports.size > 0) this.timer ??= deps.env.timers.after(POLL_MS, () => this.poll());
+    if (returns.size + reports.size > 0) this.timer ??= this.life.after(deps.env.timers, POLL_MS, () => this.poll());
   }
 
   private nowMs(): number {

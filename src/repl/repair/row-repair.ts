@@ -12,6 +12,7 @@
  * collection is copied in parts (replica/row-copies.ts).
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { PacedQueue } from '../../background/paced-queue.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
@@ -41,7 +42,7 @@ export class RowRepair {
   private readonly deps: RowRepairDeps;
   private readonly timer: WakeTimer;
   private readonly repairs: PacedQueue;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** Whether the log has reported the start of a repair, but not yet its end. */
   private isStartLogged = false;
 
@@ -52,7 +53,7 @@ export class RowRepair {
   }
 
   add(row: LackingRow): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     this.lacking.add(row, monotonicMs(this.deps.env.clock));
     this.timer.wakeAt(this.lacking.wakeAtMs);
   }
@@ -68,7 +69,7 @@ export class RowRepair {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.repairs.clear();
     this.timer.cancel();
     for (const replica of this.lacking.replicas) this.abandon(replica);
@@ -79,7 +80,7 @@ export class RowRepair {
   }
 
   private repairDue(): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     // Give up on a replica that cannot take writes. It is compared again once it takes writes, and by then hints may
     // have delivered the rows.
     for (const replica of this.lacking.replicas) if (!this.deps.isWritable(replica)) this.abandon(replica);
@@ -97,7 +98,7 @@ export class RowRepair {
     const isNewEnough = (held: Version | undefined): boolean =>
       held !== undefined && compareVersions(held, version) >= 0;
     const end = (held: Version | undefined): void => {
-      if (this.isClosed) return;
+      if (this.life.isOver) return;
       this.lacking.brought(lacking, isNewEnough(held), monotonicMs(deps.env.clock));
       this.timer.wakeAt(this.lacking.wakeAtMs);
     };

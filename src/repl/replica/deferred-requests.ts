@@ -15,6 +15,7 @@
  * limits is not deferred.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { lookup, type Store } from '../../engine/store.ts';
 import type { Env } from '../../env/env.ts';
 import { decodeJournal } from './journal-state.ts';
@@ -71,7 +72,7 @@ export class DeferredRequests {
   private early: { readonly epoch: number; readonly run: () => void }[] = [];
   /** The write that is being taken up after the engine's delay. */
   private delayed: ReplicaRequest<Uint8Array> | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: DeferredRequestsOptions) {
     this.options = options;
@@ -89,7 +90,7 @@ export class DeferredRequests {
 
   /** Stops the timers. Requests that are still waiting are never answered. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.marks.close();
   }
 
@@ -279,7 +280,7 @@ export class DeferredRequests {
     this.room.leave(kept);
     // Drop the request if the replica is closed. The node saves its Merkle trees at shutdown, and a row that was
     // written afterwards would be missing from them.
-    if (!this.isClosed) this.options.ask(kept, epoch, answer);
+    if (!this.life.isOver) this.options.ask(kept, epoch, answer);
   }
 }
 

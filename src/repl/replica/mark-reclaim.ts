@@ -13,6 +13,7 @@
  * slot was written meanwhile. The markers themselves are read in the same tick as the range delete.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { copyOf, equalBytes } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
@@ -61,7 +62,7 @@ export class MarkReclaim {
   private readonly options: MarkReclaimOptions;
   private readonly slots = new Set<number>();
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: MarkReclaimOptions) {
     this.options = options;
@@ -71,12 +72,11 @@ export class MarkReclaim {
   add(slot: number): void {
     this.slots.add(slot);
     this.timer?.cancel();
-    this.timer = this.options.timers.after(QUIET_MS, () => void this.reclaim());
+    this.timer = this.life.after(this.options.timers, QUIET_MS, () => void this.reclaim());
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer?.cancel();
+    this.life.end();
   }
 
   private async reclaim(): Promise<void> {
@@ -87,7 +87,7 @@ export class MarkReclaim {
     if (candidates.length === 0) return;
     try {
       const cells = await this.systemCells(candidates);
-      if (this.isClosed || store.refusal !== undefined) return;
+      if (this.life.isOver || store.refusal !== undefined) return;
       const batch = store.newBatch();
       for (const run of stretchesOf(candidates.filter((slot) => this.isDead(slot)))) this.empty(batch, run, cells);
       if (batch.count > 0) store.write(batch);
@@ -133,7 +133,7 @@ export class MarkReclaim {
     try {
       for (const [i, slot] of slots.entries()) {
         if (i % SLOTS_PER_TICK === SLOTS_PER_TICK - 1) await tickEnd(timers);
-        if (this.isClosed) break;
+        if (this.life.isOver) break;
         const found = await systemCellsOf(cursor, slot);
         if (found.length > 0) cells.set(slot, found);
       }

@@ -8,6 +8,8 @@
  * - A recovering slot (replica-recall.ts) counts as ready here, but the replica does not vote on it.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { distinctReplicas } from '../../cluster/replicas.ts';
@@ -20,9 +22,6 @@ import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import type { ReplicaRecall } from './replica-recall.ts';
 import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import { SlotDrop } from './slot-drop.ts';
-
-/** The delay before a retry, after this node has failed to read or write its record of which slots it has emptied. */
-const UNBLOCK_RETRY_MS = 500;
 
 const CLUSTER_KEY = localKey('cluster');
 
@@ -74,7 +73,7 @@ export class ReplicaSlots {
   private followed: Topology | undefined = undefined;
   private followedSelf = 0;
   private isReading = false;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: ReplicaSlotsOptions) {
     const { env, store, state } = options;
@@ -111,7 +110,7 @@ export class ReplicaSlots {
   }
 
   async close(): Promise<void> {
-    this.isClosed = true;
+    this.life.end();
     await this.drop.close();
   }
 
@@ -223,7 +222,7 @@ export class ReplicaSlots {
       store.write(batch);
     } catch (error) {
       noteError(error);
-      env.timers.after(UNBLOCK_RETRY_MS, () => this.unblock(topology));
+      env.timers.after(retryMs.UPKEEP, () => this.unblock(topology));
       return;
     }
     this.emptied = { clusterId, epoch };
@@ -264,7 +263,7 @@ export class ReplicaSlots {
 
   private readAgain(): void {
     this.isReading = false;
-    if (!this.isClosed) this.follow();
+    if (!this.life.isOver) this.follow();
   }
 
   /**
@@ -276,6 +275,6 @@ export class ReplicaSlots {
     this.isReading = true;
     env.log.error('failed to read which slots are newly assigned to this node; retrying', { cause: String(error) });
     noteError(error);
-    env.timers.after(UNBLOCK_RETRY_MS, () => this.readAgain());
+    env.timers.after(retryMs.UPKEEP, () => this.readAgain());
   }
 }

@@ -27,6 +27,7 @@
  * - When a standalone node joins a cluster, it raises its promises above every version that it has written.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
@@ -141,7 +142,7 @@ export class Replica {
   /** Stores the rows of a bulk copy. */
   readonly loader: RowLoader;
   private readonly copies: RowCopies | undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** The answer that the current call of `answerNow` has received, if any. */
   private reply: Answer | undefined = undefined;
   private readonly noteReply = (reply: Answer): void => {
@@ -254,7 +255,7 @@ export class Replica {
       marks: this.marks,
       acceptor: this.acceptor,
       promises: this.promises,
-      isStopped: () => this.isClosed || store.refusal !== undefined,
+      isStopped: () => this.life.isOver || store.refusal !== undefined,
       isThere,
       whenDurable,
       waits: (row, waiter) => this.journals.waitForRow(row, waiter),
@@ -314,7 +315,7 @@ export class Replica {
 
   /** Resolves when all background work has stopped. Requests that are still waiting are never answered. */
   async close(): Promise<void> {
-    this.isClosed = true;
+    this.life.end();
     for (const stop of this.stops) stop();
     this.marks.close();
     this.journals.close();

@@ -24,6 +24,7 @@
  * garbage-collected, because a record marks them as garbage until they become part of a row (cells-ahead.ts).
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -71,12 +72,6 @@ const UNUSED_MS = 30_000;
 const PART_PAUSE_MS = 2;
 
 const TIMEOUT_MS = 2_000;
-
-/**
- * If a collection cannot be fetched now, callers are notified only after this delay, so that they do not retry in a
- * tight loop.
- */
-const COPY_RETRY_MS = 50;
 
 export interface CopiesOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
@@ -303,7 +298,8 @@ export class RowCopies {
       copy = undefined;
     }
     if (copy === undefined) this.begin((copy = new RowCopy(row, version, ZERO_VERSION)), isSmall);
-    if (copy.isFilled || copy.isOver) this.options.env.timers.after(COPY_RETRY_MS, done);
+    // The delay keeps the caller from retrying in a tight loop.
+    if (copy.isFilled || copy.isOver) this.options.env.timers.after(retryMs.STEP, done);
     else copy.waiting.push(done);
     return copy;
   }
@@ -536,7 +532,7 @@ export class RowCopies {
     copy.waiting = [];
     for (const done of waiting) {
       if (copy.isFilled) done();
-      else this.options.env.timers.after(COPY_RETRY_MS, done);
+      else this.options.env.timers.after(retryMs.STEP, done);
     }
   }
 }

@@ -14,6 +14,8 @@
  *   gone.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { copyOf } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -35,9 +37,6 @@ const SLOTS_IN_BATCH = 64;
 /** The most cursor seeks in one tick. This many take about a millisecond. */
 const SEEKS_PER_TICK = 256;
 
-/** The delay before a retry when the engine refuses writes. */
-const RETRY_MS = 500;
-
 export class SlotDrop {
   private readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   private readonly store: Store;
@@ -56,7 +55,7 @@ export class SlotDrop {
    */
   private isWhole = false;
   private running: Promise<void> | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: { env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>; store: Store; state: KeyspaceState }) {
     this.env = options.env;
@@ -95,7 +94,7 @@ export class SlotDrop {
   }
 
   private begin(): void {
-    if (this.count === 0 || this.running !== undefined || this.isClosed) return;
+    if (this.count === 0 || this.running !== undefined || this.life.isOver) return;
     this.running = this.run().finally(() => {
       this.running = undefined;
       this.begin();
@@ -124,12 +123,12 @@ export class SlotDrop {
   }
 
   async close(): Promise<void> {
-    this.isClosed = true;
+    this.life.end();
     await this.running;
   }
 
   private async run(): Promise<void> {
-    while (this.count > 0 && !this.isClosed) {
+    while (this.count > 0 && !this.life.isOver) {
       try {
         if (this.isWhole && (await this.holdsAnything())) this.dropAll();
         else await this.walk();
@@ -138,7 +137,7 @@ export class SlotDrop {
         this.env.log.warn('failed to delete the keys of slots that moved to other nodes; retrying', {
           cause: error.message,
         });
-        await sleep(this.env.timers, RETRY_MS);
+        await sleep(this.env.timers, retryMs.UPKEEP);
       }
     }
   }
@@ -158,7 +157,7 @@ export class SlotDrop {
     const dropped: number[] = [];
     try {
       let target = first;
-      for (let seeks = 0; !this.isClosed && dropped.length < SLOTS_IN_BATCH && seeks < SEEKS_PER_TICK; seeks++) {
+      for (let seeks = 0; !this.life.isOver && dropped.length < SLOTS_IN_BATCH && seeks < SEEKS_PER_TICK; seeks++) {
         const slot = await seekSlot(cursor, target);
         for (let empty = target; empty < slot; empty++) if (!dropped.includes(empty)) this.emptied(wanted, empty);
         if (slot === SLOT_COUNT) break;

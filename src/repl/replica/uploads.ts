@@ -21,6 +21,7 @@
  * - A slot does not move while it has a complete upload that the incoming replicas were not sent (`holdsUp`).
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -97,7 +98,7 @@ export class Uploads {
    */
   private waiting: Promise<void> | undefined = undefined;
   private timer: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: UploadsOptions) {
     this.options = options;
@@ -120,7 +121,7 @@ export class Uploads {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.timer?.cancel();
   }
 
@@ -170,7 +171,7 @@ export class Uploads {
   }
 
   private get isOverloaded(): boolean {
-    return this.options.store.refusal?.code === 'overloaded' && !this.isClosed;
+    return this.options.store.refusal?.code === 'overloaded' && !this.life.isOver;
   }
 
   /** Resolves after `earlier`, once the store accepts writes again or MAX_STALL_MS have passed since the call. */
@@ -205,7 +206,7 @@ export class Uploads {
   private store(part: UploadPart, epoch: number): string | undefined {
     const { row, id, state } = part;
     const key = keyOf(part);
-    if (this.isClosed || !this.options.votesOn(slotOfRow(row), epoch)) return 'this node does not serve the slot';
+    if (this.life.isOver || !this.options.votesOn(slotOfRow(row), epoch)) return 'this node does not serve the slot';
     if (part.number === 0 && this.count < MAX_UPLOADS && !this.complete.has(key)) this.begin(part);
     const arriving = this.arriving.get(key);
     if (arriving?.nextPart !== part.number) return 'unknown upload or part number';
@@ -262,7 +263,7 @@ export class Uploads {
     this.checked.add(upload);
     const isOver = await this.options.isUnlocked(upload.row, upload.id);
     this.checked.delete(upload);
-    if (!isOver || this.isClosed) return;
+    if (!isOver || this.life.isOver) return;
     const batch = store.newBatch();
     batch.delete(recordKey(upload));
     try {

@@ -4,6 +4,8 @@
  * changes, and periodically.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Move, Topology } from '../../cluster/topology.ts';
 import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
@@ -15,9 +17,6 @@ import { TopologyError, type TopologyRegister } from './topology-register.ts';
 
 /** How often the rebalancer looks at the cluster, in order to notice changes in the members' health. */
 export const LOOK_INTERVAL_MS = 250;
-
-/** The delay before a failed change of the topology document is retried. */
-const CHANGE_RETRY_MS = 500;
 
 /** How long one change of the topology document may take. */
 const CHANGE_TIMEOUT_MS = 10_000;
@@ -66,10 +65,8 @@ export class Rebalancer {
   private slotBytes: SlotBytes = [];
   private firstSlots: number | undefined = undefined;
   private readonly ended: { slot: number; since: number; done: boolean }[] = [];
-  private readonly timer: Timer;
   private readonly stopListening: () => void;
-  private retry: Timer | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: RebalancerOptions) {
     this.env = options.env;
@@ -80,7 +77,7 @@ export class Rebalancer {
     this.looked = (outlook) => options.looked?.(outlook);
     this.core = new RebalancerCore(options.limits);
     this.stopListening = this.keeper.onTopology(() => this.look());
-    this.timer = this.env.jobs.every({ name: 'rebalancer', intervalMs: LOOK_INTERVAL_MS }, () => this.look());
+    this.life.own(this.env.jobs.every({ name: 'rebalancer', intervalMs: LOOK_INTERVAL_MS }, () => this.look()));
   }
 
   /**
@@ -92,15 +89,13 @@ export class Rebalancer {
   }
 
   close(): void {
-    this.isClosed = true;
-    this.timer.cancel();
-    this.retry?.cancel();
+    this.life.end();
     this.stopListening();
   }
 
   private look(): void {
     const { topology, self } = this.keeper;
-    if (topology === undefined || self === 0 || this.isClosed) {
+    if (topology === undefined || self === 0 || this.life.isOver) {
       this.looked(undefined);
       return;
     }
@@ -136,7 +131,7 @@ export class Rebalancer {
   }
 
   private carryOut(effects: readonly RebalancerEffect[]): void {
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     for (const effect of effects) {
       if (effect.kind === 'run') this.run(effect.slot, effect.since);
       else this.change(effect);
@@ -170,7 +165,7 @@ export class Rebalancer {
     this.register.change(plan, this.nowMs() + CHANGE_TIMEOUT_MS).then(changed, (error: unknown) => {
       const level = error instanceof TopologyError && error.code === 'no-quorum' ? 'warn' : 'error';
       this.env.log[level]('the rebalancer failed to change the topology; retrying', { reason: String(error) });
-      this.retry = this.env.timers.after(CHANGE_RETRY_MS, changed);
+      this.life.after(this.env.timers, retryMs.UPKEEP, changed);
     });
   }
 

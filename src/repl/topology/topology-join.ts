@@ -9,6 +9,8 @@
  * The shards of a machine (cluster/machines.ts) join through its first shard, which adds them to its own machine.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import type { Policy } from '../../schema/policy.ts';
 import { must } from '../../util/assert.ts';
 import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
@@ -22,7 +24,7 @@ import { byMachine } from '../../cluster/machines.ts';
 import { foundTopology, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { monotonicMs, type Env, type Timer, messageOf } from '../../env/env.ts';
+import { monotonicMs, type Env, messageOf } from '../../env/env.ts';
 import { busAddress, type TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
@@ -33,9 +35,6 @@ import { entering, NOT_A_MEMBER, updating } from './join-plans.ts';
 
 /** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
 const JOIN_TIMEOUT_MS = 10_000;
-
-/** The delay between two rounds of asking the seeds. */
-const JOIN_RETRY_MS = 250;
 
 /** What a shard needs in order to join a cluster together with the other shards of its machine. */
 export interface JoiningShard {
@@ -111,9 +110,8 @@ export class TopologyJoin {
   private readonly options: TopologyJoinOptions;
   private readonly env: TopologyJoinOptions['env'];
   private readonly keeper: TopologyKeeper;
-  private readonly waits = new Set<Timer>();
   private isJoining = false;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private lastReason = '';
   /** The last failure of each seed, so that it is logged once and not at every retry. */
   private readonly seedFailures = new Map<string, string>();
@@ -155,7 +153,7 @@ export class TopologyJoin {
     }
     const mayFound = bootstrap && seeds[0] === busAddress(this.options.entry);
     let isClear = false;
-    while (!this.isClosed && this.keeper.topology === undefined) {
+    while (!this.life.isOver && this.keeper.topology === undefined) {
       isClear ||= await this.tryToClear();
       const outcome = isClear ? await this.tryAll(seeds) : 'failed';
       if (outcome === 'no-cluster' && mayFound) await this.foundUnlessInvited();
@@ -243,9 +241,7 @@ export class TopologyJoin {
   };
 
   close(): void {
-    this.isClosed = true;
-    for (const wait of this.waits) wait.cancel();
-    this.waits.clear();
+    this.life.end();
   }
 
   // --- requests of other nodes -------------------------------------------------------------------------------------
@@ -372,7 +368,7 @@ export class TopologyJoin {
   private async tryAll(seeds: readonly string[]): Promise<'joined' | 'no-cluster' | 'failed'> {
     let mayHaveCluster = false;
     for (const seed of seeds) {
-      if (this.isClosed || seed === busAddress(this.options.entry)) continue;
+      if (this.life.isOver || seed === busAddress(this.options.entry)) continue;
       const attempt = await this.joinAt(seed);
       if (attempt.kind === 'joined') return 'joined';
       mayHaveCluster ||= attempt.reason !== NOT_A_MEMBER;
@@ -380,7 +376,7 @@ export class TopologyJoin {
         this.env.log.warn('failed to join the cluster through a seed; retrying', { at: seed, reason: attempt.reason });
       this.seedFailures.set(seed, attempt.reason);
     }
-    return mayHaveCluster || this.isClosed ? 'failed' : 'no-cluster';
+    return mayHaveCluster || this.life.isOver ? 'failed' : 'no-cluster';
   }
 
   private async joinAt(address: string): Promise<Attempt> {
@@ -392,7 +388,7 @@ export class TopologyJoin {
       const topology = decodeTopology(outcome.payload);
       const isMember = topology.members.some((member) => member.identity === entry.identity);
       if (!isMember) return { kind: 'failed', reason: 'the returned topology does not list this node' };
-      if (this.isClosed) return { kind: 'failed', reason: 'this node is closing' };
+      if (this.life.isOver) return { kind: 'failed', reason: 'this node is closing' };
       voter.forget();
       await this.keeper.changeCluster(topology);
       this.env.log.info('joined a cluster', {
@@ -409,7 +405,7 @@ export class TopologyJoin {
 
   /** Updates this node's entry in the topology document, and retries until that succeeds. */
   private async keepEntry(): Promise<void> {
-    while (!this.isClosed) {
+    while (!this.life.isOver) {
       const { topology, self } = this.keeper;
       const plan = updating(this.options.entry);
       if (topology === undefined || self === 0 || plan(topology).length === 0) return;
@@ -472,14 +468,10 @@ export class TopologyJoin {
   }
 
   private pause(): Promise<void> {
-    return new Promise((resolve) => this.later(JOIN_RETRY_MS, resolve));
+    return new Promise((resolve) => this.later(retryMs.DELIVERY, resolve));
   }
 
   private later(ms: number, run: () => void): void {
-    const timer = this.env.timers.after(ms, () => {
-      this.waits.delete(timer);
-      run();
-    });
-    this.waits.add(timer);
+    this.life.after(this.env.timers, ms, run);
   }
 }

@@ -16,6 +16,8 @@
  * - This node mentions only epochs that are in force, so a peer that hears of one can fetch its document here.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { assert, must } from '../../util/assert.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import type { Bus } from '../../cluster/bus.ts';
@@ -30,7 +32,7 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import { adoptTopology, isReplicated, type Topology } from '../../cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../cluster/topology-codec.ts';
-import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import type { DurableValues } from '../../schema/durable-values.ts';
 import { LOCAL_PREFIX } from '../../keyspace/rows/row-key.ts';
 import { method } from '../../cluster/rpc.ts';
@@ -45,9 +47,6 @@ export const NODE_ID_VALUE = 'node-id';
 
 /** The timeout for fetching a topology document, which is about 100 KB. */
 const FETCH_TIMEOUT_MS = 2_000;
-
-/** The delay before a failed attempt to fetch or to store a topology document is retried. */
-const FETCH_RETRY_MS = 100;
 
 /**
  * After this many failed attempts to fetch a newer topology document, this node gives up until a peer mentions that
@@ -123,8 +122,7 @@ export class TopologyKeeper implements ClusterView {
   private readonly listeners = new Set<TopologyListener>();
   private awaiting: { readonly epoch: number; readonly run: () => void }[] = [];
   private readonly encoded = new WeakMap<Topology, Uint8Array>();
-  private readonly timers = new Set<Timer>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: KeeperOptions) {
     this.env = options.env;
@@ -341,9 +339,7 @@ export class TopologyKeeper implements ClusterView {
     this.topology !== undefined && this.topology.epoch > known ? this.bytesOf(this.topology) : EMPTY;
 
   close(): void {
-    this.isClosed = true;
-    for (const timer of this.timers) timer.cancel();
-    this.timers.clear();
+    this.life.end();
     this.awaiting = [];
   }
 
@@ -366,7 +362,7 @@ export class TopologyKeeper implements ClusterView {
   }
 
   private async persist(isRetry = false): Promise<void> {
-    while (!this.isClosed && this.newest !== undefined && this.newest !== this.topology) {
+    while (!this.life.isOver && this.newest !== undefined && this.newest !== this.topology) {
       const { newest } = this;
       try {
         await this.values.setValue(TOPOLOGY_KNOWN, this.bytesOf(newest));
@@ -375,7 +371,7 @@ export class TopologyKeeper implements ClusterView {
         this.later(() => void this.persist(true));
         return;
       }
-      if (!this.isClosed) this.enforce(newest);
+      if (!this.life.isOver) this.enforce(newest);
     }
     this.persisting = false;
   }
@@ -410,7 +406,7 @@ export class TopologyKeeper implements ClusterView {
   private fetch(): void {
     const name = this.sources[this.fetches % Math.max(1, this.sources.length)];
     const known = this.newest?.epoch ?? 0;
-    if (this.fetching || this.isClosed || name === undefined || this.wanted <= known) return;
+    if (this.fetching || this.life.isOver || name === undefined || this.wanted <= known) return;
     if (this.fetches++ >= MAX_FETCHES) {
       this.wanted = 0;
       return;
@@ -447,12 +443,7 @@ export class TopologyKeeper implements ClusterView {
   }
 
   private later(run: () => void): void {
-    if (this.isClosed) return;
-    const timer = this.env.timers.after(FETCH_RETRY_MS, () => {
-      this.timers.delete(timer);
-      run();
-    });
-    this.timers.add(timer);
+    this.life.after(this.env.timers, retryMs.CATCH_UP, run);
   }
 }
 

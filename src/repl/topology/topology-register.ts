@@ -15,6 +15,8 @@
  *   fail.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { minOf, pushAll } from '../../util/arrays.ts';
 import { assert, AssertionError, must } from '../../util/assert.ts';
 import { copyOf } from '../../util/bytes.ts';
@@ -26,7 +28,7 @@ import type { Replicas } from '../../cluster/replicas.ts';
 import { adoptTopology, applyChanges, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
-import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
 import { decodeAnswer, encodeRequest } from '../register/replica-codec.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
@@ -49,9 +51,6 @@ const MAX_TOPOLOGY_CHANGES = 1_024;
  * change checks at this interval whether the wall clock has caught up.
  */
 const READY_POLL_MS = 20;
-
-/** The delay before a topology change is tried again after an unknown outcome. */
-const RETRY_MS = 50;
 
 /**
  * A function that returns the changes, if any, that a topology document needs. It throws `TopologyError` if the changes
@@ -133,8 +132,7 @@ export class TopologyRegister {
   /** Whether a batch of changes is being proposed, or is chosen and waits for this node to store the new document. */
   private isBusy = false;
   private readonly timer: WakeTimer;
-  private readonly waits = new Set<Timer>();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: TopologyRegisterOptions) {
     const { env, keeper, voter, hlc } = options;
@@ -202,15 +200,13 @@ export class TopologyRegister {
 
   /** Cancels the timers. The promises of unfinished changes never settle. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.timer.cancel();
-    for (const wait of this.waits) wait.cancel();
-    this.waits.clear();
   }
 
   /** Proposes all waiting topology changes as one batch, unless a batch is in progress. */
   private begin(): void {
-    if (this.isBusy || this.isClosed) return;
+    if (this.isBusy || this.life.isOver) return;
     const nowMs = this.nowMs();
     const batch = this.waiting;
     this.waiting = [];
@@ -297,18 +293,18 @@ export class TopologyRegister {
             // The outcome is unknown, or there was no quorum. Queue the changes again. They are idempotent, so the
             // retry does only what is still missing.
             this.waiting = [...effect.change, ...this.waiting];
-            this.goOn(RETRY_MS);
+            this.goOn(retryMs.STEP);
           }
           break;
       }
     }
-    if (!this.isClosed) this.timer.wakeAt(this.core.wakeAtMs);
+    if (!this.life.isOver) this.timer.wakeAt(this.core.wakeAtMs);
   }
 
   private ask(basis: Topology, attempt: number, to: MemberId, request: ReplicaRequest<Uint8Array>): void {
     const { epoch } = basis;
     const answered = (answer: ReplicaAnswer<Uint8Array>): void => {
-      if (this.isClosed) return;
+      if (this.life.isOver) return;
       this.carryOut(this.core.step({ kind: 'answer', attempt, from: to, answer }, this.nowMs()));
     };
     if (to === this.keeper.self) {
@@ -340,12 +336,7 @@ export class TopologyRegister {
   }
 
   private later(delayMs: number, run: () => void): void {
-    if (this.isClosed) return;
-    const timer = this.env.timers.after(delayMs, () => {
-      this.waits.delete(timer);
-      run();
-    });
-    this.waits.add(timer);
+    this.life.after(this.env.timers, delayMs, run);
   }
 
   private nowMs(): number {

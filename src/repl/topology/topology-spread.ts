@@ -3,15 +3,13 @@
  * write follows the new policy at whichever node it arrives.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { type Env, monotonicMs, sleep } from '../../env/env.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { TOPOLOGY_GET } from './topology-keeper.ts';
-
-/** How long a member gets to fetch and store the document before it is asked again. */
-const ASK_AGAIN_MS = 10;
 
 export interface SpreadDeps {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -29,7 +27,7 @@ export async function spreadTopology(
   const waitFor = async (member: MemberId): Promise<void> => {
     while (view.isHealthy(member) && monotonicMs(env.clock) < deadlineMs) {
       if (await hasEpoch(deps, member, epoch, deadlineMs)) return;
-      await sleep(env.timers, ASK_AGAIN_MS);
+      await sleep(env.timers, retryMs.REQUEST);
     }
   };
   await Promise.all(members.filter(({ id }) => id !== view.self).map(({ id }) => waitFor(id)));

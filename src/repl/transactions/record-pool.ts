@@ -7,6 +7,7 @@
  * aborted, or has committed and written all its rows.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { assert } from '../../util/assert.ts';
 import { transactionRecordRow } from '../../keyspace/state/row-lock.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -42,7 +43,7 @@ export class RecordPool {
   private readonly waiting: (() => void)[] = [];
   private created = 0;
   private kept = 0;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(deps: RecordPoolDeps) {
     this.deps = deps;
@@ -53,7 +54,7 @@ export class RecordPool {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   /**
@@ -71,7 +72,7 @@ export class RecordPool {
       if (this.created < MAX_RECORDS) {
         return { number: this.created++, slot: deps.homeSlot(), isChecked: false, isInUse: true };
       }
-      if (deps.nowMs() >= deadlineMs || this.isClosed) return undefined;
+      if (deps.nowMs() >= deadlineMs || this.life.isOver) return undefined;
       await Promise.race([
         new Promise<void>((resolve) => this.waiting.push(resolve)),
         deps.sleep(deadlineMs - deps.nowMs()),

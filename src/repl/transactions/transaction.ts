@@ -43,6 +43,8 @@
  *   afterwards, or if the lock was set during the read.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { Backoff, retryMs } from '../../background/retry.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -71,19 +73,6 @@ import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
 import { firstLifetimeMs, MAX_LOCK_MS, nextLifetimeMs, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
-
-/**
- * The backoff between retries of a step that must eventually succeed, such as applying a committed write. It doubles up
- * to the maximum.
- */
-const FIRST_RETRY_MS = 10;
-const MAX_RETRY_MS = 1_000;
-
-/**
- * The pause before a transaction is retried after it failed to upload a large value. The pause is long because the next
- * attempt reads and sends the whole value again.
- */
-const UPLOAD_RETRY_MS = 250;
 
 /** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
 const BACKGROUND_MS = 2_000;
@@ -180,7 +169,7 @@ export class Transactions {
   private readonly locking: RowLocking;
   private readonly records: RecordPool;
   private readonly recent = new RecentStates();
-  private isClosed = false;
+  private readonly life = new Lifetime();
   /** The transactions that have no outcome yet. */
   readonly running = new Set<TransactionRun>();
   /** Counters for INFO. */
@@ -204,7 +193,7 @@ export class Transactions {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.records.close();
   }
 
@@ -418,7 +407,8 @@ export class Transactions {
         const writes = await inParts.upload(result, lock);
         if (writes === undefined) {
           await again(undefined);
-          await deps.sleep(UPLOAD_RETRY_MS);
+          // The pause is long, because the next attempt reads and sends the whole value again.
+          await deps.sleep(retryMs.DELIVERY);
           return 'aborted';
         }
         return this.decide({ names: locked, lock, record, leave, known }, writes, known.deadlineMs + inParts.spentMs);
@@ -534,27 +524,27 @@ export class Transactions {
    */
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     const { deps } = this;
-    while (!this.isClosed && deps.nowMs() < deadlineMs) {
+    while (!this.life.isOver && deps.nowMs() < deadlineMs) {
       const outcome = await deps.change(
         transactionRecordRow(lock),
         { kind: 'decide', lock, decision: ABORTED },
         deadlineMs,
       );
       if (outcome.kind === 'done') return outcome;
-      await deps.sleep(FIRST_RETRY_MS);
+      await deps.sleep(retryMs.REQUEST);
     }
     return { kind: 'uncertain' };
   }
 
   /** Retries until the outcome of an uncertain commit is known from the record, then applies or unlocks the rows. */
   private async finishUncertain(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
-    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
+    for (const backoff = new Backoff({ firstMs: retryMs.REQUEST, maxMs: retryMs.OUTAGE }); !this.life.isOver;) {
       const decision = await this.abortIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
       if (decision !== undefined) {
         await this.finish(names, lock, record, decision);
         return;
       }
-      await this.deps.sleep(retryMs);
+      await this.deps.sleep(backoff.next());
     }
   }
 
@@ -566,7 +556,7 @@ export class Transactions {
     decision: Decision,
   ): Promise<void> {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
-    if (this.isClosed) return;
+    if (this.life.isOver) return;
     const acknowledged = this.deps.acknowledged?.(lock);
     this.records.release(record, bytesOf(decision) > MAX_KEPT_BYTES ? this.empty(lock, acknowledged) : acknowledged);
   }
@@ -578,7 +568,7 @@ export class Transactions {
   private async empty(lock: RowLock, acknowledged: Promise<unknown> | undefined): Promise<void> {
     const id = this.newId();
     await acknowledged;
-    if (id !== undefined && !this.isClosed)
+    if (id !== undefined && !this.life.isOver)
       await this.abortIfUndecided({ ...lock, id }, this.deps.nowMs() + BACKGROUND_MS);
   }
 
@@ -594,16 +584,16 @@ export class Transactions {
       // A removal that another proposer has overtaken would leave the lock, and its waiters, until it expires.
       const remove = (): Promise<ChangeOutcome<RowOpResult>> =>
         deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs);
-      while ((await remove()).kind === 'uncertain' && !this.isClosed && deps.nowMs() < deadlineMs)
+      while ((await remove()).kind === 'uncertain' && !this.life.isOver && deps.nowMs() < deadlineMs)
         await deps.sleep(this.waitMs());
     });
     this.records.release(record, this.deps.acknowledged?.(lock));
   }
 
   private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision): Promise<void> {
-    for (let retryMs = FIRST_RETRY_MS; !this.isClosed; retryMs = Math.min(2 * retryMs, MAX_RETRY_MS)) {
+    for (const backoff = new Backoff({ firstMs: retryMs.REQUEST, maxMs: retryMs.OUTAGE }); !this.life.isOver;) {
       if (await this.apply(row, lock, decision, this.deps.nowMs() + BACKGROUND_MS)) return;
-      await this.deps.sleep(retryMs);
+      await this.deps.sleep(backoff.next());
     }
   }
 

@@ -4,6 +4,7 @@
  * compared. So a query either has the answers of all chosen replicas, or fails.
  */
 
+import { Backoff } from '../../background/retry.ts';
 import type { Capability } from '../../schema/capabilities.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
@@ -19,10 +20,6 @@ import { type IsEnough, ReplicaChoice } from './replica-choice.ts';
 
 /** How often a query that waits for a replica checks whether that replica is still healthy. */
 const HEALTH_CHECK_MS = 50;
-
-/** The pause before replicas that have failed are asked again. It doubles with each retry, up to `MAX_RETRY_MS`. */
-const FIRST_RETRY_MS = 5;
-const MAX_RETRY_MS = 200;
 
 /**
  * A query starts over without blaming a replica if the topology changes while it runs. It does so for at most this many
@@ -68,7 +65,7 @@ export function* withChoice<T>(deps: ChoiceDeps, need: Need, work: (choice: Repl
   const failed = new Set<MemberId>();
   let untilMs: number | undefined;
   let topologies = 1;
-  for (let pauseMs = FIRST_RETRY_MS; ;) {
+  for (const backoff = new Backoff({ firstMs: 5, maxMs: 200 }); ;) {
     const { topology } = view;
     if (topology === undefined) throw new CommandError(NOT_JOINED);
     const members = ranking(view, need.capability).filter((member) => !failed.has(member));
@@ -90,8 +87,7 @@ export function* withChoice<T>(deps: ChoiceDeps, need: Need, work: (choice: Repl
     // Too few replicas are left, so try the failed ones again after a pause. They may only have lacked the newest
     // topology, or may have come back by now.
     failed.clear();
-    yield sleep(env.timers, pauseMs);
-    pauseMs = Math.min(2 * pauseMs, MAX_RETRY_MS);
+    yield sleep(env.timers, backoff.next());
   }
 }
 

@@ -10,6 +10,7 @@
  * deleted. Every key that was acknowledged before the flush began is gone when the flush is answered.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { sleep } from '../../env/env.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
@@ -44,9 +45,6 @@ import type { ChoiceDeps } from './choice-rounds.ts';
 
 /** How many queries on whole databases, such as KEYS, one script may make. The script restarts after each query. */
 const MAX_DATABASE_QUERIES = 1_000;
-
-/** The shortest pause before a failed write of a flush marker is retried. */
-const MARK_RETRY_MS = 10;
 
 /** How many flush markers are written concurrently. */
 const FLUSH_WIDTH = 256;
@@ -216,7 +214,7 @@ export class ClusterKeyspace {
     const { random, timers } = this.server.env;
     while (!(await this.tryToMark(slot, database, untilMs))) {
       if (this.coordinator.nowMs() >= untilMs) return false;
-      await sleep(timers, MARK_RETRY_MS * (1 + random.next()));
+      await sleep(timers, retryMs.REQUEST * (1 + random.next()));
     }
     return true;
   }

@@ -19,6 +19,7 @@
  * or empty if the cluster follows no source.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { must } from '../../util/assert.ts';
 import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import { allSupport, type ClusterView } from '../../cluster/cluster-view.ts';
@@ -96,7 +97,7 @@ export class SharedFollowing implements FollowClaims {
   private readonly options: SharedFollowingOptions;
   private readonly value: SharedValue<FollowingMember | undefined>;
   private stored: Promise<void> = Promise.resolve();
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(options: SharedFollowingOptions) {
     this.options = options;
@@ -110,7 +111,7 @@ export class SharedFollowing implements FollowClaims {
       isPolled: () => following.member !== undefined,
     });
     this.value.onRead.listen((member) => {
-      if (this.isClosed || JSON.stringify(member) === JSON.stringify(following.member)) return;
+      if (this.life.isOver || JSON.stringify(member) === JSON.stringify(following.member)) return;
       following.setMember(member);
       this.stored = options.values.setValue(NAME, encodeMember(member));
       // `read` reports the failure to those who rely on the stored copy.
@@ -205,7 +206,7 @@ export class SharedFollowing implements FollowClaims {
   }
 
   close(): void {
-    this.isClosed = true;
+    this.life.end();
   }
 
   private get ownName(): string {
@@ -259,7 +260,7 @@ export class SharedFollowing implements FollowClaims {
    */
   private async read(): Promise<FollowingMember | undefined> {
     const member = await this.value.read().catch(explainFailure);
-    if (this.isClosed) throw new Error(NO_QUORUM);
+    if (this.life.isOver) throw new Error(NO_QUORUM);
     await this.stored;
     return member;
   }

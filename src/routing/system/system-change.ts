@@ -13,6 +13,7 @@
  * Loading a library twice through the same node is still an error, as in Redis.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { equalBytes, latin1 } from '../../util/bytes.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { Args } from '../../commands/args.ts';
@@ -25,9 +26,6 @@ import { libraryName } from '../../dispatch/scripts/function-libraries.ts';
 
 /** How long a Redis Cluster client may take to send the same FUNCTION command to all nodes, one after the other. */
 const SWEEP_MS = 5_000;
-
-/** The pause before a change of functions or users is retried after an uncertain outcome or a lack of quorum. */
-const RETRY_MS = 50;
 
 /** How many successful changes of functions or users this node remembers, to recognise a client that repeats one. */
 const MAX_MADE = 64;
@@ -94,7 +92,7 @@ export class SystemChanges {
     let reply = await attempt();
     while (isPassing(reply) && deps.nowMs() - askedMs < patienceMs) {
       isRepeated = true;
-      await deps.sleep(RETRY_MS);
+      await deps.sleep(retryMs.STEP);
       reply = await attempt();
     }
     if (reply instanceof ErrorReply && !isPassing(reply)) {

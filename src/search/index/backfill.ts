@@ -1,5 +1,6 @@
 /** Runs the steps of all backfills in the background, one at a time and at a limited rate. It sets no timer while idle. */
 
+import { retryMs } from '../../background/retry.ts';
 import type { Store } from '../../engine/store.ts';
 import { type Env, messageOf, monotonicMs, tickEnd } from '../../env/env.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
@@ -8,9 +9,6 @@ import { total } from './slot-totals.ts';
 import type { StoredIndex } from './stored-index.ts';
 import { isExceeded } from './document-job.ts';
 import type { Job } from '../../util/jobs.ts';
-
-/** The delay after the store has refused a write or failed a read. */
-const RETRY_MS = 1_000;
 
 /** While a backfill waits for its rate limit, it looks for pending keys this often. */
 const PENDING_POLL_MS = 10;
@@ -75,7 +73,7 @@ export class Backfill {
   private async round(): Promise<number | undefined> {
     const { indexes } = this;
     const { clock } = this.options.env;
-    if (indexes.store.refusal !== undefined) return RETRY_MS;
+    if (indexes.store.refusal !== undefined) return retryMs.OUTAGE;
     const isCaughtUp = indexes.catchUp();
     let isSound = true;
     for (const index of indexes.stored) {
@@ -87,7 +85,7 @@ export class Backfill {
       }
     }
     const unbuilt = indexes.stored.filter((index) => !index.isComplete);
-    if (unbuilt.length === 0) return isCaughtUp && isSound ? undefined : RETRY_MS;
+    if (unbuilt.length === 0) return isCaughtUp && isSound ? undefined : retryMs.OUTAGE;
     const isDue = (): boolean => this.nextBuildMs - monotonicMs(clock) < MIN_SLEEP_MS;
     const isBuilt = isDue() && (await this.build(unbuilt[this.turn++ % unbuilt.length] as StoredIndex));
     // The step has waited for the budget already.

@@ -5,6 +5,7 @@
  * the archiver may be killed at any time.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { messageOf, sleep } from '../../env/env.ts';
 import { CUT_MS, type CutMark, MAX_SKEW_MS } from '../../keyspace/rows/cut-mark.ts';
 import type { Readers } from '../backup/readers.ts';
@@ -15,8 +16,6 @@ import { KnownSettings } from './known-settings.ts';
 import { CatalogChanged, type StoredCatalog } from './stored-catalog.ts';
 import { Sweeper } from './sweeper.ts';
 import { BrokenTrack, type WalCursor, type WalPage } from './wal-reader.ts';
-
-const RETRY_MS = 2_000;
 
 export class ArchiveWriter {
   /** Part of the names of its files. */
@@ -133,7 +132,7 @@ export class ArchiveWriter {
   /** While the target fails, nothing more is read, and the nodes retain their WAL. */
   private async insist(write: () => Promise<void>): Promise<void> {
     const { env, signal, print } = this.parts;
-    for (let reported = ''; ; await sleep(env.timers, RETRY_MS)) {
+    for (let reported = ''; ; await sleep(env.timers, 2 * retryMs.OUTAGE)) {
       try {
         await write();
         if (reported !== '') print('the target can be written again');

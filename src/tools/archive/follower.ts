@@ -1,5 +1,6 @@
 /** Follows one node: it continues the node's track or begins a new one, and copies its bases meanwhile. */
 
+import { retryMs } from '../../background/retry.ts';
 import { messageOf, monotonicMs } from '../../env/env.ts';
 import { CUT_MS } from '../../keyspace/rows/cut-mark.ts';
 import { sum } from '../../util/arrays.ts';
@@ -24,8 +25,6 @@ const PAGES_PER_ROUND = 8;
 /** A restore replays the log since a base. A new base is due when that is as large as the last one, within these bounds. */
 const MIN_LOG_BYTES = 256 * 2 ** 20;
 const MAX_LOG_BYTES = 16 * 2 ** 30;
-
-const BASE_RETRY_MS = 10_000;
 
 export interface FollowerOptions {
   readonly parts: ArchiverParts;
@@ -179,7 +178,7 @@ export class Follower {
     this.copying = taken
       .then((each) => this.copy(each))
       .catch((error: unknown) => {
-        this.nextBaseMs = monotonicMs(parts.env.clock) + BASE_RETRY_MS;
+        this.nextBaseMs = monotonicMs(parts.env.clock) + 10 * retryMs.OUTAGE;
         if (!parts.signal.aborted) parts.print(`failed to copy a base; will retry: ${messageOf(error)}`);
       })
       .finally(() => (this.copying = undefined));

@@ -8,6 +8,7 @@
  * Later readers know only the pruned catalog, so a chain of overlapping restores cannot hold up the removal.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { messageOf, sleep } from '../../env/env.ts';
 import { TABLES } from '../backup/place.ts';
 import { ARCHIVE_SUBJECT, type Readers } from '../backup/readers.ts';
@@ -27,7 +28,7 @@ export class Sweeper {
   private readonly parts: ArchiverParts;
   private readonly files: ArchiveFiles;
   private readonly readers: Readers;
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   constructor(parts: ArchiverParts, files: ArchiveFiles, readers: Readers) {
     this.parts = parts;
@@ -62,7 +63,7 @@ export class Sweeper {
   }
 
   async close(): Promise<void> {
-    this.isClosed = true;
+    this.life.end();
     await Promise.all([this.sweeping, this.tablesRemoved]);
   }
 
@@ -73,13 +74,13 @@ export class Sweeper {
     if (awaited.length === 0) return;
     this.parts.print('old files stay until a running restore or verification has ended');
     do await sleep(this.parts.env.timers, READERS_POLL_MS);
-    while (!this.isClosed && (await present()).some((reader) => awaited.includes(reader)));
+    while (!this.life.isOver && (await present()).some((reader) => awaited.includes(reader)));
   }
 
   private async removeFrom(directory: string, isUnused: (name: string) => boolean): Promise<void> {
     const { place } = this.files;
-    for (const name of this.isClosed ? [] : await place.names(directory))
-      if (isUnused(name) && !this.isClosed) await place.remove(`${directory}/${name}`);
+    for (const name of this.life.isOver ? [] : await place.names(directory))
+      if (isUnused(name) && !this.life.isOver) await place.remove(`${directory}/${name}`);
   }
 
   private reporting(remove: () => Promise<void>): Promise<void> {

@@ -1,5 +1,7 @@
 /** A connection to one node of a cluster that is backed up or restored: it sends one request at a time, for all callers. */
 
+import { Lifetime } from '../../background/lifetime.ts';
+import { retryMs } from '../../background/retry.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { sleep, type Network, type Timers, messageOf } from '../../env/env.ts';
 import { type Answer, type BytesAnswer, ServerClient, type Login, inTime } from '../ask-server.ts';
@@ -10,9 +12,8 @@ import type { Address } from '../address.ts';
 const PATIENCE_MS = 30_000;
 const DISK_PATIENCE_MS = 600_000;
 
-/** How often, and after which pause, a lost connection is made again. */
+/** How often a lost connection is made again. */
 const TRIES = 3;
-const RETRY_MS = 1_000;
 
 export interface ConnectionParts {
   readonly network: Network;
@@ -25,7 +26,7 @@ export class NodeConnection {
   private readonly at: Address;
   private readonly login: Login;
   private client: ServerClient | undefined = undefined;
-  private isClosed = false;
+  private readonly life = new Lifetime();
   private last: Promise<unknown> = Promise.resolve();
 
   constructor(parts: ConnectionParts, at: Address, login: Login) {
@@ -67,7 +68,7 @@ export class NodeConnection {
 
   /** Requests that are waiting fail. */
   close(): void {
-    this.isClosed = true;
+    this.life.end();
     this.client?.close();
   }
 
@@ -85,8 +86,8 @@ export class NodeConnection {
         if (error instanceof RemoteError) throw new NodeError(this.address, error.message, true);
         this.client?.close();
         this.client = undefined;
-        if (left <= 0 || this.isClosed) throw new NodeError(this.address, messageOf(error), false);
-        await sleep(this.parts.timers, RETRY_MS);
+        if (left <= 0 || this.life.isOver) throw new NodeError(this.address, messageOf(error), false);
+        await sleep(this.parts.timers, retryMs.OUTAGE);
       }
     }
   }
@@ -96,7 +97,7 @@ export class NodeConnection {
     const client = await ServerClient.connect(this.parts.network, { ...this.at, tls: this.login.tls });
     this.client = client;
     // An open connection would keep the process from exiting.
-    if (this.isClosed) throw new Error('the connection is closed');
+    if (this.life.isOver) throw new Error('the connection is closed');
     await client.login(this.login);
     return client;
   }

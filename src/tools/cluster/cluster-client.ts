@@ -1,5 +1,6 @@
 /** Sends the commands of `kvorum cluster` to any member that answers, so that the tool outlasts the loss of a node. */
 
+import { retryMs } from '../../background/retry.ts';
 import { messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { RemoteError } from '../../migration/remote-server.ts';
 import { addressIn } from '../address.ts';
@@ -14,7 +15,6 @@ const ANSWER_TIMEOUT_MS = 30_000;
 
 /** How long a command is repeated while no member answers it, or all reply TRYAGAIN. */
 const PATIENCE_MS = 60_000;
-const RETRY_MS = 250;
 
 /** An entry of KV.MEMBERS. */
 export interface ClusterMember {
@@ -127,7 +127,7 @@ export class ClusterClient {
         if (isRefused || monotonicMs(clock) > deadlineMs) throw error;
       }
       this.contacts = [...others, contact];
-      await sleep(timers, RETRY_MS);
+      await sleep(timers, retryMs.DELIVERY);
     }
   }
 

@@ -18,13 +18,12 @@
  * both are 0.
  */
 
+import { retryMs } from '../../background/retry.ts';
 import { readU64, writeU64 } from '../../util/big-endian.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { SharedValue } from '../../dispatch/shared/shared-value.ts';
 import type { SharedValues } from '../../dispatch/shared/shared-values.ts';
 import type { Jobs } from '../../util/jobs.ts';
-
-const RETRY_MS = 500;
 
 interface Use {
   readonly isUsed: boolean;
@@ -67,7 +66,7 @@ export class WeakWrites {
     this.jobs.job({ name: 'weak-writes', isDetached: true }, async (job) => {
       while (this.passed === undefined) {
         await this.change(({ passed }) => ({ isUsed: true, passed }));
-        await job.sleep(RETRY_MS);
+        await job.sleep(retryMs.UPKEEP);
       }
     });
   }

@@ -1,5 +1,6 @@
 /** Stores each shared value (dispatch/shared/) in one replicated register. */
 
+import { retryMs } from '../../background/retry.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -28,11 +29,6 @@ export const REREAD = method({
   request: wire.nothing,
   answer: wire.nothing,
 });
-
-/**
- * The pause before a failed change is retried is random, from this to twice this, so that nodes do not collide again.
- */
-const RETRY_MS = 10;
 
 export class ClusterRegisters implements SharedRegisters {
   private readonly runner: ClusterRunner;
@@ -74,7 +70,8 @@ export class ClusterRegisters implements SharedRegisters {
       });
       if (outcome.kind === 'done') return outcome.reply;
       isRepeated ||= outcome.kind === 'uncertain';
-      await sleep(server.env.timers, RETRY_MS * (1 + server.env.random.next()));
+      // The pause is random, so that nodes do not collide again.
+      await sleep(server.env.timers, retryMs.REQUEST * (1 + server.env.random.next()));
       if (server.isClosing || coordinator.nowMs() >= deadlineMs) {
         throw new CommandError(isRepeated ? UNCERTAIN : failureText(outcome.kind));
       }

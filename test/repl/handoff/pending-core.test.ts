@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { retryMs } from '../../../src/background/retry.ts';
 import { mergePending, type PendingSiblings, pendingWrite } from '../../../src/keyspace/versions/pending-siblings.ts';
 import {
   type CausalContext,
@@ -12,7 +13,7 @@ import {
   type SiblingRow,
   writeSibling,
 } from '../../../src/keyspace/versions/siblings.ts';
-import { PendingCore, type PendingEvent, RETRY_MS } from '../../../src/repl/handoff/pending-core.ts';
+import { PendingCore, type PendingEvent } from '../../../src/repl/handoff/pending-core.ts';
 import { must } from '../../../src/util/assert.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import { Prng } from '../../sim/prng.ts';
@@ -32,7 +33,7 @@ class Writer {
   private nowMs = 0;
 
   step(event: PendingEvent): void {
-    for (const effect of this.core.step(event, (this.nowMs += RETRY_MS))) {
+    for (const effect of this.core.step(event, (this.nowMs += retryMs.DELIVERY))) {
       if (effect.kind === 'deliver') this.inFlight = effect.pending;
     }
   }

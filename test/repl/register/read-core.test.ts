@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { retryMs } from '../../../src/background/retry.ts';
 import { unreachable } from '../../../src/util/assert.ts';
 import type { ReplicaAnswer } from '../../../src/repl/register/replica-message.ts';
 import type { Replicas } from '../../../src/cluster/replicas.ts';
-import { READ_RETRY_MS, ReadCore, type ReadEffect } from '../../../src/repl/register/read-core.ts';
+import { ReadCore, type ReadEffect } from '../../../src/repl/register/read-core.ts';
 import { ROW } from '../scripted-replicas.ts';
 
 const HEDGE_MS = 7;
@@ -144,7 +145,7 @@ void test('too few answers: tried again until the deadline, then no-quorum', () 
   script.answer(1, { kind: 'unsent' });
   script.answer(2, { kind: 'unsent' });
   assert.deepEqual(script.wake(), ['whole>0', 'digest>1']);
-  assert.equal(script.nowMs, READ_RETRY_MS);
+  assert.equal(script.nowMs, retryMs.REQUEST);
   const seen: string[] = [];
   while (script.core.pending > 0) seen.push(...script.wake());
   assert.equal(seen.at(-1), 'no-quorum');
