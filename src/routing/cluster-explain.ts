@@ -12,7 +12,7 @@ import { MapReply, type Reply } from '../commands/reply.ts';
 import { levelText } from '../repl/coordinator/level.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
 import type { ClientCommand } from './client-command.ts';
-import type { Route, RouteView } from './route.ts';
+import type { Route, RouteView, AnyPath, Shortcut } from './route.ts';
 
 interface ExplainDeps {
   readonly view: ClusterView;
@@ -24,7 +24,11 @@ interface ExplainDeps {
 /**
  * Runs a command on one key and reports how it ran. If a write was routed more than once, the last route is reported.
  */
-export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Promise<Reply> {
+export async function explainOneKey(
+  deps: ExplainDeps,
+  run: ClientCommand,
+  shortcuts: readonly Shortcut[],
+): Promise<Reply> {
   const { view, routeView, clock } = deps;
   const { row, command } = run;
   const startUs = clock.monotonicUs();
@@ -44,10 +48,11 @@ export async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Prom
     ['owners', await explainReplicas(deps, row)],
     ['reply', reply],
     ['route', explainRoute(view, run.lastRoute)],
+    ['shortcuts', shortcuts],
   ]);
 }
 
-export function explainRoute(view: ClusterView, route: Route | undefined): Reply {
+export function explainRoute(view: ClusterView, route: Route<AnyPath> | undefined): Reply {
   if (route === undefined) return null;
   const member = route.forwardTo ?? view.self;
   return new MapReply([

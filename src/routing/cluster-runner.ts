@@ -83,7 +83,16 @@ import { SystemChanges } from './system/system-change.ts';
 import { SystemRows } from './system/system-rows.ts';
 import { keyIndexes } from '../commands/table.ts';
 import { forgetTransaction } from '../dispatch/transaction.ts';
-import { route, type RouteView, type Write } from './route.ts';
+import {
+  route,
+  type RouteView,
+  type Write,
+  type AnyPath,
+  FLUSH_MARKER,
+  LOCAL,
+  type Route,
+  type Shortcut,
+} from './route.ts';
 import { NodeRouteView } from './route-view.ts';
 import { NO_MARKS } from './transaction-runner.ts';
 import type { RemoteStreams } from './remote-streams.ts';
@@ -520,14 +529,29 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
     const isRouted = this.takes(command) && view.topology !== undefined;
     if (planned.kind === plan.ROW && isRouted) {
       const deps = { view, coordinator, routeView, clock: this.server.env.clock };
-      return explainOneKey(deps, this.part(client, command, args, planned.keyAt));
+      const run = this.part(client, command, args, planned.keyAt);
+      return explainOneKey(deps, run, isWrite(command) ? this.shortcutsOf(run) : []);
     }
     const write = planned.kind === plan.ROWS && isRouted ? this.firstWriteOf(client, command, args) : undefined;
     return new MapReply([
       ['command', command.name],
       ['path', planned.kind === plan.LOCAL ? 'this node' : 'several rows: not run, see each key'],
-      ['route', explainRoute(view, write && route(write, routeView))],
+      ['route', explainRoute(view, write ? route(write, routeView) : this.fixedRouteOf(command))],
     ]);
+  }
+
+  private fixedRouteOf(command: AnyCommand): Route<AnyPath> | undefined {
+    if (!isWrite(command)) return undefined;
+    if (this.isAlone) return LOCAL;
+    return command.name === 'flushall' || command.name === 'flushdb' ? FLUSH_MARKER : undefined;
+  }
+
+  /** Returns the shortcuts that the write would try, alone and in a pipeline, if it were not sent through KV.EXPLAIN. */
+  private shortcutsOf(run: ClientCommand): Shortcut[] {
+    const { client, command, args, row } = run;
+    run.level = this.levels.levelOf(client, row, false);
+    const alone: Shortcut[] = this.sole?.admits(client, command, args) === true ? ['sole-replica'] : [];
+    return run.batching === 'claims' ? [...alone, ...this.lines.shortcutsOf(row)] : alone;
   }
 
   /** Returns the first write that a command on several keys would make, or undefined if it would make none. */

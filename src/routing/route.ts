@@ -97,10 +97,24 @@ export interface RouteView {
   mayNotify(row: RowName): boolean;
 }
 
-export type Path = 'eventual' | 'pending' | 'fast-path' | 'coordinator' | 'lease' | 'two-phase-commit';
+/** The paths among which `route` chooses for a write of keys. */
+const KEY_PATHS = ['fast-path', 'coordinator', 'lease', 'two-phase-commit', 'eventual', 'pending'] as const;
 
-export interface Route {
-  readonly path: Path;
+/**
+ * These are tried before a write is routed, because they depend on its connection and on the outcome of its handler. A
+ * write that they decline has had no effect. See sole-replica.ts, and pipeline/line-scheduler.ts for the other two.
+ */
+const SHORTCUTS = ['sole-replica', 'chain', 'batch'] as const;
+
+/** Every path that a write can take. DESIGN.md describes each, and a test compares its table with this list. */
+export const PATHS = [...KEY_PATHS, ...SHORTCUTS, 'local', 'flush-marker'] as const;
+
+export type Path = (typeof KEY_PATHS)[number];
+export type Shortcut = (typeof SHORTCUTS)[number];
+export type AnyPath = (typeof PATHS)[number];
+
+export interface Route<Among extends AnyPath = Path> {
+  readonly path: Among;
   /** The node to forward the write to. Undefined if it runs at this node. */
   readonly forwardTo: MemberId | undefined;
   /** A description of the routing rule that chose this route, as KV.EXPLAIN shows it. */
@@ -111,6 +125,14 @@ export interface Route {
 const EVENTUAL: Route = { path: 'eventual', forwardTo: undefined, reason: 'an overwrite at a level below quorum' };
 const PENDING: Route = { path: 'pending', forwardTo: undefined, reason: 'a write of siblings that needs no majority' };
 const FAST_PATH: Route = { path: 'fast-path', forwardTo: undefined, reason: 'a short write at a replica of the key' };
+
+// These leave no choice: the dispatcher commits the first itself, and scans/cluster-keyspace.ts writes the second.
+export const LOCAL: Route<'local'> = { path: 'local', forwardTo: undefined, reason: 'this node has always been alone' };
+export const FLUSH_MARKER: Route<'flush-marker'> = {
+  path: 'flush-marker',
+  forwardTo: undefined,
+  reason: 'it empties whole databases',
+};
 
 export function route(write: Write, view: RouteView): Route {
   if (write.kind === 'transaction') {

@@ -18,6 +18,7 @@ import type { Client } from '../../dispatch/client.ts';
 import { TOLD } from '../../dispatch/observe/observer.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { RunDeps } from '../client-command.ts';
+import type { Shortcut } from '../route.ts';
 import { type BatchPlan, chainLength, planBatch, type PlanView } from './batch-plan.ts';
 import type { ChainNode } from './chain-node.ts';
 import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
@@ -150,14 +151,28 @@ export class LineScheduler implements Lines, PlanView {
     if (this.ready.push(line) === 1) this.deps.server.env.timers.atTickEnd(this.startReady);
   }
 
-  private readonly startReady = (): void => {
-    const { runs, server, proposer } = this.deps;
-    const { ready } = this;
-    if (proposer?.isClosed === true) return;
+  /** Renews what the plans of one tick may take as given. */
+  private lookAround(): void {
+    const { runs, server } = this.deps;
     this.nowMs = runs.coordinator.nowMs();
     this.mayWrite = server.config.get('cluster-direct-changes') && runs.coordinator.mayBegin(this.nowMs);
     this.isUpgraded = undefined;
     this.choice = undefined;
+  }
+
+  /** Returns the shortcuts that a pipeline would now try for a write of the row, in that order. */
+  shortcutsOf(row: RowName): Shortcut[] {
+    this.lookAround();
+    const shortcuts: Shortcut[] = this.mayWrite && this.deps.chain?.isOn === true ? ['chain'] : [];
+    if (this.mayClaim(row, true) && !this.isBusy(row) && this.leaseholderOf(row) === undefined) shortcuts.push('batch');
+    return shortcuts;
+  }
+
+  private readonly startReady = (): void => {
+    const { server, proposer } = this.deps;
+    const { ready } = this;
+    if (proposer?.isClosed === true) return;
+    this.lookAround();
     this.room = BATCHES_PER_TICK * FULL_BATCH;
     // A command that ends at once makes its line ready again, but that is for the next tick.
     const { length } = ready;

@@ -1,12 +1,16 @@
 /** KV.EXPLAIN on whole nodes: the route that it shows, and whether the write really went that way. */
 
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { PATHS } from '../../../src/routing/route.ts';
 import { must } from '../../../src/util/assert.ts';
+import { runnerModule } from '../../../src/wiring/runner.ts';
 import { forwardsOf, memberOf } from './inside.ts';
 import { Stage } from './stage.ts';
 
-const ROUTE = /\$route \[\$path \$(\S+) \$member :(\d+) \$node \$[0-9a-f]{40} \$reason \$[^\]]+\]\]$/;
+const ROUTE =
+  /\$route \[\$path \$(\S+) \$member :(\d+) \$node \$[0-9a-f]{40} \$reason \$[^\]]+\](?: \$shortcuts \[[^\]]*\])?\]$/;
 
 void test('KV.EXPLAIN shows the route of a write', async () => {
   const stage = await Stage.open({ nodes: 3, seed: 1 });
@@ -47,4 +51,42 @@ void test('KV.EXPLAIN shows the route of a write', async () => {
   assert.deepEqual(await explain('one', 'SET', 'weak', '1'), ['eventual', self, 0]);
   assert.deepEqual(await explain('one', 'MSET', 'a', '1', 'b', '2'), ['eventual', self, 0]);
   assert.deepEqual(stage.violations, []);
+});
+
+void test('KV.EXPLAIN names the shortcuts of a write, and a pipeline takes the first that is meant for it', async () => {
+  for (const [replicas, shortcuts, chains] of [
+    [3, '$batch', 0],
+    [1, '$sole-replica $chain $batch', 1],
+  ] as const) {
+    const stage = await Stage.open({ nodes: 3, replicas, seed: 1 });
+    await stage.loop.advance(500);
+    const [at] = stage.replicasOf('k') as [number];
+    await stage.ask(at, 'SET', 'k', '1');
+    const named = async (...words: string[]): Promise<string | undefined> =>
+      /\$shortcuts \[(.*)\]\]$/.exec(String(await stage.ask(at, 'KV.EXPLAIN', ...words)))?.[1];
+    assert.deepEqual([await named('SET', 'k', '2'), await named('GET', 'k')], [shortcuts, '']);
+    await stage.askAll((at + 1) % 3, [
+      ['SET', 'k', '3'],
+      ['SET', 'a', '3'],
+      ['SET', 'b', '3'],
+    ]);
+    const { lines } = must(stage.machines[(at + 1) % 3]?.node?.modules.partsOf(runnerModule), 'it runs').runner;
+    assert.equal(lines.counts.chainedBatches, chains);
+    assert.ok(lines.counts.batchedCommands >= 2);
+    assert.equal(ROUTE.exec(String(await stage.ask(at, 'KV.EXPLAIN', 'FLUSHALL')))?.[1], 'flush-marker');
+  }
+});
+
+void test('KV.EXPLAIN says that a founder writes locally', async () => {
+  const stage = await Stage.open({ nodes: 1, later: 1, seed: 1 });
+  assert.equal(ROUTE.exec(String(await stage.ask(0, 'KV.EXPLAIN', 'SET', 'k', '1')))?.[1], 'local');
+});
+
+void test('the design lists every path', () => {
+  const design = readFileSync(new URL('../../../../DESIGN.md', import.meta.url), 'utf8');
+  const [section] = must(/### The paths of a write.*?\n###/s.exec(design), 'it has the section');
+  assert.deepEqual(
+    [...section.matchAll(/^\| `([a-z-]+)`/gm)].map(([, path]) => path),
+    PATHS,
+  );
 });
