@@ -332,7 +332,12 @@ async function readsHistory(visitor: Visitor): Promise<void> {
     .locator('figure', { hasText: 'Memory' })
     .getByText(new RegExp(`${cluster.node(1).address} .*MiB`))
     .waitFor();
+  assert.notEqual(await page.getByLabel('Length').inputValue(), String(24 * 3_600_000));
+  const down = events.getByRole('row').filter({ hasText: 'a member is down' });
+  assert.match(String(await down.textContent()), /\d nodes.*kvorum cluster replace.*node=[0-9a-f]{8} /);
   await visitor.look('history');
+  await page.getByLabel('Length').selectOption('1 day');
+  await page.getByText(/highest sample in [45] min/).waitFor();
   await events.getByLabel('Kind').selectOption('config');
   await events.getByText('a member is down').first().waitFor({ state: 'detached' });
   await events.getByText('ACL SETUSER admin ...').waitFor();

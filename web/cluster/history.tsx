@@ -10,6 +10,7 @@ import { colorOf } from '../lib/theme.ts';
 import { Chart } from '../parts/chart.tsx';
 import { Await, Badge, Card, type Column, Note, Problem, Table, type Tone } from '../parts/layout.tsx';
 import { useCluster } from './cluster-state.ts';
+import { type EventRow, eventRows, type NodeEvent, withShortIds } from './event-rows.ts';
 
 const POLL_MS = 30_000;
 const HOUR_MS = 3_600_000;
@@ -41,6 +42,8 @@ interface Period {
   readonly around: string;
 }
 
+const WHOLE_DAY: Period = { spanMs: SPANS['1 day'], around: '' };
+
 /** Loads the reply of a command for the period, and keeps it up to date if the period ends now. */
 function usePeriod({ spanMs, around }: Period, command: readonly string[]) {
   const load = async (): Promise<ReplyMap> => {
@@ -52,14 +55,30 @@ function usePeriod({ spanMs, around }: Period, command: readonly string[]) {
   return useLoad(load, [spanMs, around, command.join()], around === '' ? POLL_MS : undefined);
 }
 
+/** Returns the shortest span that holds all samples of a reply that ends now. */
+function spanWithData(reply: ReplyMap): number {
+  const steps = mapsIn(reply.get('nodes')).map((node) => {
+    const samples = node.list('clients');
+    const first = samples.findIndex((value) => value !== null);
+    return first < 0 ? 0 : samples.length - first;
+  });
+  return (
+    Object.values(SPANS).find((ms) => steps.every((count) => count * reply.number('step') <= ms)) ?? WHOLE_DAY.spanMs
+  );
+}
+
 export function HistoryPage(): VNode {
-  const [period, setPeriod] = useState<Period>({ spanMs: SPANS['1 day'], around: '' });
+  const [chosen, setPeriod] = useState<Period | undefined>(undefined);
+  const period = chosen ?? WHOLE_DAY;
   const nodes = useCluster().value?.nodes.length ?? 1;
   const metrics = usePeriod(period, [
     'KV.HISTORY',
     'POINTS',
     String(Math.min(CHART_POINTS, Math.ceil(MAX_POINTS / nodes))),
   ]);
+  // The first reply covers a day, and so shows how much history there is.
+  if (chosen === undefined && metrics.value !== undefined)
+    setPeriod({ spanMs: spanWithData(metrics.value), around: '' });
   const zoom = (seconds: number): void =>
     setPeriod({
       spanMs: period.spanMs > HOUR_MS ? HOUR_MS : SPANS['15 minutes'],
@@ -145,21 +164,39 @@ function Charts({ reply, onPick }: { reply: ReplyMap; onPick(seconds: number): v
 
 const TONES: Readonly<Record<string, Tone>> = { warning: 'warn', error: 'bad' };
 
-const EVENT_COLUMNS: readonly Column<ReplyMap>[] = [
-  { title: 'Time', cell: (event) => dateText(event.number('time')) },
-  { title: 'Node', cell: (event) => event.text('node') },
-  { title: 'Kind', cell: (event) => <Badge tone={TONES[event.text('level')] ?? 'plain'}>{event.text('kind')}</Badge> },
+const EVENT_COLUMNS: readonly Column<EventRow>[] = [
+  { title: 'Time', cell: (event) => dateText(event.timeMs) },
+  {
+    title: 'Reported by',
+    cell: ({ nodes }) =>
+      nodes.length === 1 ? nodes.join() : <span title={nodes.join(', ')}>{nodes.length} nodes</span>,
+  },
+  { title: 'Kind', cell: (event) => <Badge tone={TONES[event.level] ?? 'plain'}>{event.kind}</Badge> },
   {
     title: 'Event',
     kind: 'wide',
     cell: (event) => (
       <>
-        <span class="unseen">{event.text('level')}: </span>
-        <bdi>{event.text('message')}</bdi> <bdi class="muted">{event.text('details')}</bdi>
+        <span class="unseen">{event.level}: </span>
+        <bdi>{event.message}</bdi>{' '}
+        <bdi class="muted" title={event.details}>
+          {withShortIds(event.details)}
+        </bdi>
       </>
     ),
   },
 ];
+
+function eventIn(map: ReplyMap): NodeEvent {
+  return {
+    timeMs: map.number('time'),
+    node: map.text('node'),
+    kind: map.text('kind'),
+    level: map.text('level'),
+    message: map.text('message'),
+    details: map.text('details'),
+  };
+}
 
 function Events({ period }: { period: Period }): VNode {
   const [kind, setKind] = useState('');
@@ -184,7 +221,7 @@ function Events({ period }: { period: Period }): VNode {
             <Missing what="events" reply={reply} />
             <Table
               columns={EVENT_COLUMNS}
-              rows={mapsIn(reply.get('events')).reverse()}
+              rows={eventRows(mapsIn(reply.get('events')).map(eventIn)).reverse()}
               empty="No events in this period."
             />
             {reply.number('more') === 1 && (

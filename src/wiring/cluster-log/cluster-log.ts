@@ -60,7 +60,7 @@ export class ClusterLog {
     const member = { event: 'member', server: entry && formatHostPort(entry), node: name, address };
     const { log } = this.env;
     if (status === 'dead')
-      log.warn('a member is down: if it will not come back, remove it with CLUSTER FORGET', member);
+      log.warn('a member is down: start it again, or run kvorum cluster replace if its disk is lost', member);
     else if (status === 'left') log.info('a member was stopped', member);
     else if (before !== undefined) log.info('a member is back', member);
   }
