@@ -3,10 +3,12 @@
  * are sent at a fixed rate, and latency counts from the time at which a request was due.
  */
 
+import { writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { commandLine, listOf, refuse } from '../support/command-line.ts';
 import { describeMissing } from '../support/programs.ts';
 import { until } from '../support/until.ts';
+import { badDayChart } from './bad-day/chart.ts';
 import { startEtcdSubject } from './bad-day/etcd.ts';
 import { startKvorumSubject } from './bad-day/kvorum.ts';
 import { startSentinelSubject } from './bad-day/sentinel.ts';
@@ -25,6 +27,7 @@ const HELP = `npm run bench -- bad-day [options]
   --keys N         (default 50000)
   --warm-up N      seconds (default 15)
   --longest N      the longest wait in ms that counts as unnoticed (default 250)
+  --svg FILE       draws Kvorum's latency under the last load
 Exits with 1 if Kvorum's clients notice an event: by an error, a longer wait, or a p99 above 10 ms and three times the quiet one.
 `;
 
@@ -36,11 +39,12 @@ const REST_MS = 3_000;
 /** The requests that were due during one event. */
 class Row {
   readonly name: string;
-  readonly waitsMs: number[] = [];
+  readonly waitsBySecond: number[][] = [];
   readonly errors = new Map<string, number>();
   seconds = 0;
   longestTick = '';
   unanswered = 0;
+  private firstDueMs: number | undefined = undefined;
 
   constructor(name: string) {
     this.name = name;
@@ -48,11 +52,13 @@ class Row {
 
   async add(request: Promise<unknown>, dueMs: number): Promise<void> {
     this.unanswered++;
+    this.firstDueMs ??= dueMs;
+    const waits = (this.waitsBySecond[Math.floor((dueMs - this.firstDueMs) / 1000)] ??= []);
     await request.catch((error: unknown) => {
       const [word = ''] = (error as Error).message.split(' ');
       this.errors.set(word, (this.errors.get(word) ?? 0) + 1);
     });
-    this.waitsMs.push(performance.now() - dueMs);
+    waits.push(performance.now() - dueMs);
     this.unanswered--;
   }
 
@@ -62,7 +68,7 @@ class Row {
   }
 
   msAt(share: number): number {
-    return quantile(Float64Array.from(this.waitsMs).sort(), share);
+    return quantile(Float64Array.from(this.waitsBySecond.flat()).sort(), share);
   }
 }
 
@@ -75,6 +81,7 @@ export async function run(words: readonly string[]): Promise<void> {
         load: { type: 'string' },
         only: { type: 'string' },
         systems: { type: 'string' },
+        svg: { type: 'string' },
         other: { type: 'string' },
         nodes: { type: 'string', default: '3' },
         victim: { type: 'string', default: '0' },
@@ -109,6 +116,8 @@ export async function run(words: readonly string[]): Promise<void> {
         const rows = await measure(subject, events, pace);
         const isNoticed = report(rows, await subject.audit?.(), Number(values.longest));
         if (isNoticed && system === 'kvorum') process.exitCode = 1;
+        const title = `Latency in each second, with ${shape.nodes} nodes and ${pace.perSecond} requests a second`;
+        if (system === 'kvorum' && values.svg !== undefined) writeFileSync(values.svg, badDayChart(title, rows));
       } finally {
         await subject.stop();
       }

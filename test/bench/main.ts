@@ -1,54 +1,10 @@
-/**
- * `npm run bench [-- MODE …]`
- *
- *     single (default)   one node beside the real redis-server, driven by redis-benchmark
- *     engine             the engine in process beside classic-level (LevelDB) and lmdb
- *     stalls             how long the engine holds the event loop under a mixed load
- *     blobs              the engine with and without blob files, scaled down
- *     amplification      bytes written for each byte put, beside classic-level
- *     growth             cost of an operation, memory and open time as the data grows
- *     types              all data types: redis-benchmark's default run and EVAL; with --nodes 3 updates and transactions
- *     hot                commands on one key: one node beside redis-server, three nodes beside a SET
- *     scripts            Lua: loops, strings, sorting, cjson, cmsgpack, many commands
- *     million            collections of a million elements: cost of a step, longest turn of the event loop
- *     aged               used collections: the cost of a step after up to a million past changes
- *     sketches           Bloom and cuckoo filters and the other sketches, beside a SET and beside Kvrocks
- *     large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
- *     transactions       three nodes: transactions on rows that are shared, and on others
- *     search             secondary indexes: queries, writes, backfill, text and vectors, beside Kvrocks
- *     queue              BullMQ at one node and at three
- *     cluster            three nodes beside one redis-server and beside three
- *     app                one connection of ioredis and of node-redis, on every shape, with and without delay
- *     patterns           everyday patterns on every shape, beside Redis with and without replicas: cliffs and CPU
- *     order              what the order of pipelined commands costs at three and five nodes
- *     changes            what the change feed adds to a write, and the lag of a consumer and of an archive
- *     ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
- *     shards             --shards 2 beside one process: CPU of an operation, with cluster-aware and plain clients
- *     series             time series beside a SET and beside Kvrocks, and the size of a sample
- *     waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
- *     load               many keys on one node, read and checked meanwhile: throughput, latency, memory, restart
- *     mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
- *     deep               30 GB on one node, beside Kvrocks: write amplification, disk, restart, sustainable rate
- *     manifest           how long flushes and compactions hold the event loop of a store of 1 TB
- *     budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data
- *     linked             two linked centres: local latency, CPU of a write, lag, catching up, unlinked keys
- *     eviction           cache use beside redis-server: hit rate, stored bytes, stalls and disk space, by policy
- *     repair             how copies heal: equal and differing replicas, a damaged table, a lost disk
- *     background         clients' latency during a move, a backfill and a purge at once
- *     bad-day            what clients notice when a node pauses, dies or restarts, beside Redis with Sentinel and etcd
- *     settling           how soon five empty nodes balance, and a backfill beside one light client
- *     refill             how fast new replicas are filled, without a limit and with one
- *     trees              what keeping the hash trees costs a SET
- *     console            how soon the web console opens, and what an open page costs a node
- *     bus                what a request between two nodes costs
- *
- * Each mode has its own options: `-- single --help`.
- */
+/** `npm run bench [-- MODE …]` */
 
 import { refuse } from '../support/command-line.ts';
 
 const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[]): Promise<void> }>>> = {
   single: () => import('./single.ts'),
+  headline: () => import('./headline.ts'),
   types: () => import('./types.ts'),
   hot: () => import('./hot.ts'),
   scripts: () => import('./scripts.ts'),
@@ -92,11 +48,13 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
 
 const HELP = `npm run bench -- [MODE] [options]
   single (default)   one node beside the real redis-server
+  headline           the README's table: one node and three, beside Redis, Redis with replicas, and Kvrocks
   types              all data types: redis-benchmark's default run and EVAL
   hot                commands on one key: one node beside redis-server, three nodes beside a SET
   scripts            Lua scripts
   million            collections of a million elements
   aged               used collections: the cost of a step by the number of past changes
+  sketches           Bloom and cuckoo filters and the other sketches, beside a SET and beside Kvrocks
   large-strings      SETBIT, APPEND, SETRANGE and GETRANGE by the size of the string
   transactions       transactions at three nodes, on shared rows and on others
   search             secondary indexes: queries, writes, backfill, text and vectors
@@ -125,6 +83,7 @@ const HELP = `npm run bench -- [MODE] [options]
   repair             how copies heal at three nodes
   background         clients' latency during a move, a backfill and a purge at once
   bad-day            what clients notice when a node pauses, dies or restarts, beside Redis with Sentinel and etcd
+  settling           how soon five empty nodes balance, and a backfill beside one light client
   refill             how fast new replicas are filled, without a limit and with one
   trees              what keeping the hash trees costs a SET
   console            how soon the web console opens, and what an open page costs a node

@@ -1,12 +1,12 @@
 /** Plays everyday patterns on every shape of deployment, and exits with 1 if one falls off a cliff. */
 
 import { existsSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { commandLine, refuse } from '../support/command-line.ts';
 import { chosenPatterns, PATTERNS } from './patterns/all-patterns.ts';
 import { type Build, Deployment, KVORUM_SHAPES, REDIS_SHAPES } from './patterns/deployment.ts';
 import { IDIOMS } from './patterns/idioms.ts';
-import { type Pattern, type Player, PLAYERS, times, WRITER_INTERVAL_MS } from './patterns/pattern.ts';
+import type { Pattern, Player } from './patterns/pattern.ts';
+import { play, playersAt } from './patterns/play.ts';
 import { type Cell, type Column, reportOf, YARDSTICK } from './patterns/report.ts';
 
 const SHAPES = ['redis-wait', ...KVORUM_SHAPES];
@@ -24,39 +24,6 @@ redis-server is below a fifth of the ratio that ${YARDSTICK} has on the same sha
 
 Patterns: ${[...PATTERNS.keys()].join(', ')}`;
 
-/** The last player is the writer. */
-async function play(
-  servers: Deployment,
-  players: readonly Player[],
-  { step, writer }: Pattern,
-  seconds: number,
-): Promise<Cell> {
-  const [startMs, startCpuUs] = [performance.now(), servers.cpuUs];
-  const isRunning = (): boolean => performance.now() < startMs + seconds * 1_000;
-  let steps = 0;
-  let longestMs = 0;
-  let error: string | undefined;
-  const fail = (thrown: unknown): void => void (error = String(thrown).slice(0, 100));
-  const stepping = async (player: Player): Promise<void> => {
-    while (isRunning()) {
-      const stepMs = performance.now();
-      await step(player).then(() => steps++, fail);
-      longestMs = Math.max(longestMs, performance.now() - stepMs);
-    }
-  };
-  const writing = async (player: Player): Promise<void> => {
-    if (writer === undefined) return;
-    while (isRunning()) await Promise.all([writer(player).catch(fail), sleep(WRITER_INTERVAL_MS)]);
-  };
-  await Promise.all(players.map((player) => (player.me < PLAYERS ? stepping(player) : writing(player))));
-  return {
-    rate: (steps * 1_000) / (performance.now() - startMs),
-    longestMs,
-    cpuUs: (servers.cpuUs - startCpuUs) / steps,
-    error,
-  };
-}
-
 async function playAll(
   shape: string,
   build: Build,
@@ -66,8 +33,7 @@ async function playAll(
   const servers = new Deployment();
   try {
     await servers.start(shape, build);
-    const any = (limit: number): number => Math.floor(Math.random() * limit);
-    const players = times(PLAYERS + 1, (me) => ({ redis: servers.connect(me), me, any }));
+    const players = playersAt(servers);
     const cells = new Map<string, Cell>();
     await play(servers, players, IDIOMS[YARDSTICK], 4 * seconds);
     for (const [name, pattern] of patterns) {

@@ -8,6 +8,7 @@ import { childrenOf, killTree } from '../../support/process-tree.ts';
 import { startRedis } from '../../support/redis-process.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
+import { startKvrocks } from '../kvrocks.ts';
 import { cpuUs } from '../process-cpu.ts';
 import type { Connection, Request } from './pattern.ts';
 
@@ -38,6 +39,7 @@ export class Deployment {
     const { servers } = this;
     const placeOf = (i: number): { port?: number } => (port === undefined ? {} : { port: port + i });
     if (REDIS_SHAPES.includes(shape)) await this.startRedis(shape === 'redis' ? 0 : 2, placeOf);
+    else if (shape === 'kvrocks') servers.push(await startKvrocks(placeOf(0)));
     else if (shape === 's2') {
       const machine = await startMachine(2, { main, ...placeOf(0) });
       servers.push(machine);
