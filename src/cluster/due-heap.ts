@@ -22,10 +22,6 @@ export class DueHeap<T> {
   private readonly entries = new Heap<Entry<T>>(byDueTime);
   private order = 0;
 
-  get size(): number {
-    return this.entries.size;
-  }
-
   /** When the next entry is due, or Infinity if there is none. */
   get nextMs(): number {
     return this.entries.top?.dueMs ?? Number.POSITIVE_INFINITY;

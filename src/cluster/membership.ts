@@ -197,11 +197,6 @@ export class Membership {
     return status === 'dead' || status === 'left';
   }
 
-  /** Lifeguard's local health score; 0 is healthy. */
-  get health(): number {
-    return this.core.health;
-  }
-
   /** Calls the listener whenever the record of another member changes. Returns a function that unsubscribes. */
   onChange(listener: MemberListener): () => void {
     this.listeners.add(listener);

@@ -7,7 +7,7 @@
 
 import cluster from 'node:cluster';
 import { Lifetime } from '../../background/lifetime.ts';
-import { type Env, messageOf, monotonicMs, type Timer } from '../../env/env.ts';
+import { type Env, messageOf, monotonicMs } from '../../env/env.ts';
 import { SHARD_NODE_FLAGS } from '../../env/v8-flags.ts';
 import { SHARD_FLAG, type ShardCalls, type ShardSetup, type SupervisorCalls } from './calls.ts';
 import { Channel, ChannelClosed } from './channel.ts';

@@ -184,10 +184,6 @@ export class TableWriter {
     return this.#options.number;
   }
 
-  get records(): number {
-    return this.#records;
-  }
-
   /** Length of the file so far, without its tail. */
   get byteLength(): number {
     return this.#written + this.#buffered + (this.#block.count === 0 ? 0 : this.#block.byteLength);

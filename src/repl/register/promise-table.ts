@@ -70,10 +70,6 @@ export class PromiseTable {
     this.rows = new RowRecords({ limit: options.limit ?? MAX_PROMISES, fields: FIELDS });
   }
 
-  get size(): number {
-    return this.rows.size;
-  }
-
   of(row: RowName): Version {
     const slot = slotOfRow(row);
     if (speaksForSlot(row)) return this.highestIn(slot);

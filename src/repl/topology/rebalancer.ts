@@ -8,7 +8,7 @@ import { Lifetime } from '../../background/lifetime.ts';
 import { retryMs } from '../../background/retry.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Move, Topology } from '../../cluster/topology.ts';
-import { monotonicMs, type Env, type Timer } from '../../env/env.ts';
+import { monotonicMs, type Env } from '../../env/env.ts';
 import type { Outlook } from './progress-core.ts';
 import { bytesToCopy, planRebalance, type RebalancePlan, type SlotBytes, transfersLeft } from './rebalance-plan.ts';
 import { type RebalancerEffect, RebalancerCore, type RebalancerLimits, rebalancerOf } from './rebalancer-core.ts';

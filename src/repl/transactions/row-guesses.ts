@@ -84,10 +84,6 @@ export class RowGuesses {
     return this.guessed.keys();
   }
 
-  get count(): number {
-    return this.guessed.size;
-  }
-
   /**
    * Whether every row that was read speculatively turned out to have the same state once it was locked. `found` must
    * contain the states of the locked rows.
