@@ -440,7 +440,7 @@ void test('KV.EXPLAIN tells the way, the level and what each replica holds', asy
   assert.equal(told['level'], 'quorum');
   assert.equal(told['reply'], 'value');
   const released = ['command', 'path', 'level', 'slot', 'coordinator', 'microseconds', 'owners', 'reply'];
-  assert.deepEqual(Object.keys(told), [...released, 'route']);
+  assert.deepEqual(Object.keys(told), [...released, 'route', 'shortcuts']);
   assert.equal(told['route'], null);
   const replicas = (told['owners'] as [string, unknown][][]).map((each) => Object.fromEntries(each));
   assert.equal(replicas.length, 3);

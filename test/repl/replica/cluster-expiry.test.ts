@@ -10,9 +10,9 @@ import { ClusterExpiry } from '../../../src/repl/replica/cluster-expiry.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../../src/keyspace/cells/elements.ts';
-import { rowType } from '../../../src/keyspace/rows/head.ts';
+import { rowType, Head } from '../../../src/keyspace/rows/head.ts';
 import { indexEntry, rowDeadlines } from '../../../src/keyspace/rows/deadline-index.ts';
-import { CELL_ELEMENT } from '../../../src/keyspace/rows/row-key.ts';
+import { CELL_ELEMENT, headKey } from '../../../src/keyspace/rows/row-key.ts';
 import { decodeRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import { Prng } from '../../sim/prng.ts';
 import { askNow, BENCH_MS, rowOf, stringState, threeMembers } from '../replica-bench.ts';
@@ -200,5 +200,21 @@ void test('a row that a damaged table may hold does not keep those behind it', a
   });
   assert.equal(await expiry.sweep(), false);
   assert.deepEqual(ended, rows.slice(1));
+  cluster.close();
+});
+
+void test('a bulk copy ingests rows with and without deadlines, except a tombstone that has one', () => {
+  const cluster = new TestCluster({ members: 3, topology: threeReplicas(), random: new Prng(1) });
+  const name = headKey(0, Buffer.from('k'));
+  const answers = [rowType.STRING, rowType.DELETED].map((type) =>
+    [0, 1].map((expiresAtMs) => {
+      const head = Object.assign(new Head(), { type, expiresAtMs, stamp: 1 });
+      return cluster.node(1).replica.loader.mayIngest({ name, head, apart: undefined });
+    }),
+  );
+  assert.deepEqual(answers, [
+    [true, true],
+    [true, false],
+  ]);
   cluster.close();
 });

@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { sleep } from '../../../src/env/env.ts';
+import { archiveModule } from '../../../src/features/archive/module.ts';
 import { CUT_MS } from '../../../src/keyspace/rows/cut-mark.ts';
 import { long } from '../../support/long-tests.ts';
 import { Bank } from '../archive/bank.ts';
@@ -55,4 +57,21 @@ test('a power failure of one node, and the loss of another, leave no gap', long(
     third?.end('killed');
     await bank.loop.advance(1_500);
   });
+});
+
+test('an archiver that stops following closes its connections, which frees its seat at each node', async () => {
+  const bank = new Bank(1, { nodes: 3, replicas: 3 });
+  await bank.form();
+  const seats = (): unknown[] =>
+    bank.machines.slice(0, 3).map(({ node }) => node?.modules.partsOf(archiveModule)?.seat.isTaken);
+  const signal = { aborted: false };
+  let afterwards: unknown[] = [];
+  const archiving = new Backups(bank, new MemoryBucket()).archive(machineName(0), signal, async ({ env }) => {
+    await sleep(env.timers, 200);
+    afterwards = seats();
+  });
+  assert.ok(await bank.reaches(() => seats().every((isTaken) => isTaken === true), WAIT));
+  signal.aborted = true;
+  await bank.loop.settle(archiving);
+  assert.deepEqual(afterwards, [false, false, false]);
 });

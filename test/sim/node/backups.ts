@@ -46,10 +46,15 @@ export class Backups {
   }
 
   /** Archives the cluster of this member to the bucket, until the signal is aborted. */
-  async archive(member: string, signal: { readonly aborted: boolean }): Promise<void> {
-    await this.onNewMachine((parts, target) =>
-      runArchiver({ ...clusterOf(member), target, keepMs: undefined, rate: 0 }, { ...parts, signal }),
-    );
+  async archive(
+    member: string,
+    signal: { readonly aborted: boolean },
+    beforeExit?: (parts: ClusterToolParts) => Promise<void>,
+  ): Promise<void> {
+    await this.onNewMachine(async (parts, target) => {
+      await runArchiver({ ...clusterOf(member), target, keepMs: undefined, rate: 0 }, { ...parts, signal });
+      await beforeExit?.(parts);
+    });
   }
 
   /** Like `copy`, for a moment of that archive. */

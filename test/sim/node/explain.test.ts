@@ -78,7 +78,11 @@ void test('KV.EXPLAIN names the shortcuts of a write, and a pipeline takes the f
 });
 
 void test('KV.EXPLAIN says that a founder writes locally', async () => {
-  const stage = await Stage.open({ nodes: 1, later: 1, seed: 1 });
+  const stage = await Stage.open({
+    nodes: 1,
+    seed: 1,
+    flags: ['--cluster-enabled', 'yes', '--cluster-secret', 'simulated'],
+  });
   assert.equal(ROUTE.exec(String(await stage.ask(0, 'KV.EXPLAIN', 'SET', 'k', '1')))?.[1], 'local');
 });
 
