@@ -1,17 +1,21 @@
 /** The map of the slots fits the way a client has come: TLS ports for those with TLS, plain ports for the others. */
 
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Cluster } from 'ioredis';
+import { connect } from 'node:tls';
+import { Cluster, Redis } from 'ioredis';
 import { SHARD_PORT_OFFSET } from '../../src/config/cluster-options.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { freePort } from '../support/free-port.ts';
-import { trusted } from '../support/tls-identity.ts';
+import { trusted, stranger } from '../support/tls-identity.ts';
+import { until } from '../support/until.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-cluster-tls-'));
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -69,3 +73,32 @@ void test(
     }
   },
 );
+
+void test('the bus presents a new certificate without a restart', async (context) => {
+  const port = await freePort();
+  const files = ['--tls-cert-file', cert, '--tls-key-file', key, '--tls-ca-cert-file', ca];
+  const flags = ['--tls-cluster', 'yes', '--cluster-port', String(port), '--tls-auto-reload-interval', '1', ...files];
+  const cluster = await startCluster({ nodes: 1, each: () => ({ flags }) });
+  context.after(() => cluster.stop());
+  const presented = async (): Promise<string> => {
+    const socket = connect({
+      host: '127.0.0.1',
+      port,
+      cert: trusted.cert,
+      key: trusted.key,
+      rejectUnauthorized: false,
+    });
+    await once(socket, 'secureConnect');
+    const { fingerprint } = socket.getPeerCertificate();
+    socket.destroy();
+    return fingerprint;
+  };
+  assert.equal(await presented(), new X509Certificate(trusted.cert).fingerprint);
+  const [newCert, newKey] = [join(directory, 'new-cert.pem'), join(directory, 'new-key.pem')];
+  writeFileSync(newCert, stranger.cert);
+  writeFileSync(newKey, stranger.key);
+  const client = new Redis({ host: '127.0.0.1', port: cluster.node(0).port });
+  await client.config('SET', 'tls-cert-file', newCert, 'tls-key-file', newKey).finally(() => client.disconnect());
+  const { fingerprint } = new X509Certificate(stranger.cert);
+  await until('the bus has read its certificate again', async () => (await presented()) === fingerprint);
+});

@@ -6,6 +6,7 @@ import { defaultPickerOptions } from '../../src/engine/compaction/picker.ts';
 import type { Engine } from '../../src/engine/engine.ts';
 import { EngineError } from '../../src/engine/engine-error.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
+import { must } from '../../src/util/assert.ts';
 import { SimDisk } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop, type Life } from '../sim/event-loop.ts';
@@ -77,8 +78,8 @@ async function get(on: Machine, engine: Engine, index: number): Promise<string |
   }
 }
 
-/** An engine with all keys in tables, of which one, in the middle of the deepest level, turns out to be damaged. */
-async function withDamage(on: Machine): Promise<Engine> {
+/** An engine with all keys in tables, of which one, in the middle of the deepest level, is damaged. */
+async function withUnseenDamage(on: Machine): Promise<Engine> {
   const first = await open(on);
   for (let index = 0; index < KEYS; index++) await put(on, first, index, 0);
   await on.loop.settle(first.compact());
@@ -89,6 +90,11 @@ async function withDamage(on: Machine): Promise<Engine> {
   const damaged = tables.find((path) => Buffer.from(on.sim.contentOf(path)).includes(value(KEYS / 2, 0)));
   assert.ok(damaged !== undefined, 'the key in the middle is in a table');
   on.sim.corrupt(damaged, Buffer.from(on.sim.contentOf(damaged)).indexOf(value(KEYS / 2, 0)), 1);
+  return engine;
+}
+
+async function withDamage(on: Machine): Promise<Engine> {
+  const engine = await withUnseenDamage(on);
   await assert.rejects(get(on, engine, KEYS / 2), isDamage);
   assert.equal(engine.metrics()['tables_damaged'], 1);
   return engine;
@@ -180,5 +186,31 @@ void test('rotten bits that nobody reads are found within days, and what can be 
   for (let index = 0; index < KEYS; index++)
     left += Number((await get(on, engine, index)) === value(index, 0).toString());
   assert.equal(left, KEYS - (table.records - saved.saved.records));
+  await on.loop.settle(engine.close());
+});
+
+void test('a table counts as damaged when a second compaction cannot read it', async () => {
+  const on = machine(7);
+  const engine = await withUnseenDamage(on);
+  await put(on, engine, KEYS / 2 + 1, 1);
+  await assert.rejects(on.loop.settle(engine.compact()), { code: 'corruption' });
+  assert.equal(engine.damagedTables.length, 0);
+  await on.loop.settle(engine.compact());
+  assert.equal(engine.damagedTables.length, 1);
+  assert.equal(await get(on, engine, KEYS / 2 + 1), value(KEYS / 2 + 1, 1).toString());
+  await assert.rejects(get(on, engine, KEYS / 2), { code: 'corruption' });
+  await on.loop.settle(engine.close());
+});
+
+void test('a salvaged copy that is not wanted leaves no file, and the damage is still reported', async () => {
+  const on = machine(8);
+  const engine = await withDamage(on);
+  const tables = (): string[] => on.sim.paths.filter((path) => path.endsWith('.sst'));
+  const before = tables();
+  const saved = await on.loop.settle(engine.salvage(must(engine.damagedTables[0], 'it is known').number));
+  await on.loop.settle(engine.endSalvage(must(saved, 'it has been salvaged'), false));
+  await on.loop.advance(100);
+  assert.deepEqual(tables(), before);
+  await assert.rejects(get(on, engine, KEYS / 2), isDamage);
   await on.loop.settle(engine.close());
 });
