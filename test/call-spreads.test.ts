@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { parseAst } from 'rolldown/parseAst';
 
 /** Lua's calls are JavaScript calls. There a full stack is the Lua error "stack overflow", as in Redis. */
-const EXEMPT = /^lua\/|^run\/scripts\/lua-host\.ts$/;
+const EXEMPT = /^lua\/|^dispatch\/scripts\/lua-host\.ts$/;
 
 /** The fields of the syntax tree that the rule reads. */
 interface Node {
