@@ -20,7 +20,7 @@ const FIXED: readonly Step[] = [
 ];
 
 /** Every test file runs at least once in so many successive commits. */
-export const SHARES = 16;
+export const SHARES = 24;
 
 export function fixedSteps(): Step[] {
   return FIXED.map((step) => ({ ...step, isRequired: true }));
