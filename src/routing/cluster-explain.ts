@@ -3,8 +3,6 @@
 import type { ClusterView } from '../cluster/cluster-view.ts';
 import { priority } from '../cluster/frame.ts';
 import type { MemberId } from '../cluster/member.ts';
-import type { Clock } from '../env/env.ts';
-import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { tallyOf } from '../repl/register/quorum.ts';
 import { versionText } from '../keyspace/versions/version.ts';
@@ -12,28 +10,89 @@ import { MapReply, type Reply } from '../commands/reply.ts';
 import { levelText } from '../repl/coordinator/level.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
 import type { ClientCommand } from './client-command.ts';
-import type { Route, RouteView, AnyPath, Shortcut } from './route.ts';
+import { Args } from '../commands/args.ts';
+import { isWrite } from '../commands/command.ts';
+import type { AnyCommand, Client } from '../dispatch/client.ts';
+import type { ClusterDeps } from '../dispatch/cluster/router.ts';
+import type { SeveralRowsDeps } from './cluster-deps.ts';
+import { plan, Planned, planOf } from './cluster-plan.ts';
+import type { LineScheduler } from './pipeline/line-scheduler.ts';
+import { type AnyPath, FLUSH_MARKER, LOCAL, route, type Route, type Shortcut, type Write } from './route.ts';
+import type { SeveralRows } from './several-rows.ts';
+import type { SoleReplica } from './sole-replica.ts';
+import type { Clock } from '../env/env.ts';
+
+interface ExplainedRunner extends SeveralRowsDeps {
+  readonly isAlone: boolean;
+  readonly lines: LineScheduler;
+  readonly sole: SoleReplica | undefined;
+  takes(command: AnyCommand): boolean;
+  isSplit(client: Client, command: AnyCommand, args: Args): boolean;
+}
 
 interface ExplainDeps {
+  readonly runner: ExplainedRunner;
   readonly view: ClusterView;
-  readonly coordinator: Coordinator;
-  readonly routeView: RouteView;
+  readonly several: SeveralRows;
   readonly clock: Clock;
+  readonly table: ClusterDeps['table'];
+}
+
+/** Requires: the client may run the command. Only a command on one key is run. */
+export async function explain(deps: ExplainDeps, client: Client, command: AnyCommand, args: Args): Promise<Reply> {
+  const { runner, view } = deps;
+  const planned = new Planned();
+  planOf(command, args, planned);
+  const isRouted = runner.takes(command) && view.topology !== undefined;
+  if (planned.kind === plan.ROW && isRouted)
+    return explainOneKey(deps, runner.part(client, command, args, planned.keyAt));
+  const write = planned.kind === plan.ROWS && isRouted ? firstWriteOf(deps, client, command, args) : undefined;
+  return new MapReply([
+    ['command', command.name],
+    ['path', planned.kind === plan.LOCAL ? 'this node' : 'several rows: not run, see each key'],
+    ['route', explainRoute(view, write ? route(write, runner.routeView) : fixedRouteOf(runner, command))],
+  ]);
+}
+
+function fixedRouteOf(runner: ExplainedRunner, command: AnyCommand): Route<AnyPath> | undefined {
+  if (!isWrite(command)) return undefined;
+  if (runner.isAlone) return LOCAL;
+  return command.name === 'flushall' || command.name === 'flushdb' ? FLUSH_MARKER : undefined;
+}
+
+/** Returns the shortcuts that the write would try, alone and in a pipeline, if it were not sent through KV.EXPLAIN. */
+function shortcutsOf(runner: ExplainedRunner, run: ClientCommand): Shortcut[] {
+  const { client, command, args, row } = run;
+  run.level = runner.levels.levelOf(client, row, false);
+  const alone: Shortcut[] = runner.sole?.admits(client, command, args) === true ? ['sole-replica'] : [];
+  return run.batching === 'claims' ? [...alone, ...runner.lines.shortcutsOf(row)] : alone;
+}
+
+/** Returns the first write that a command on several keys would make, or undefined if it would make none. */
+function firstWriteOf(
+  { runner, several, table }: ExplainDeps,
+  client: Client,
+  command: AnyCommand,
+  args: Args,
+): Write | undefined {
+  if (!runner.isSplit(client, command, args))
+    return several.writeOf(client, command, args, runner.levels.beyondOf(client));
+  const name = command.eachPairAs as string;
+  const run = runner.part(client, table.get(name) as AnyCommand, Args.of(name, args.at(1), args.at(2)), 1);
+  run.level = runner.levels.levelOf(client, run.row, false);
+  return run;
 }
 
 /**
  * Runs a command on one key and reports how it ran. If a write was routed more than once, the last route is reported.
  */
-export async function explainOneKey(
-  deps: ExplainDeps,
-  run: ClientCommand,
-  shortcuts: readonly Shortcut[],
-): Promise<Reply> {
-  const { view, routeView, clock } = deps;
+async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Promise<Reply> {
+  const { view, runner, clock } = deps;
   const { row, command } = run;
+  const shortcuts = isWrite(command) ? shortcutsOf(runner, run) : [];
   const startUs = clock.monotonicUs();
   const isRead = command.access === 'read';
-  const coordinator = isRead ? view.self : routeView.coordinatorOf(slotOfRow(row));
+  const coordinator = isRead ? view.self : runner.routeView.coordinatorOf(slotOfRow(row));
   run.start();
   const reply = await whenSettled(run);
   const tookUs = clock.monotonicUs() - startUs;
@@ -52,14 +111,14 @@ export async function explainOneKey(
   ]);
 }
 
-export function explainRoute(view: ClusterView, route: Route<AnyPath> | undefined): Reply {
-  if (route === undefined) return null;
-  const member = route.forwardTo ?? view.self;
+function explainRoute(view: ClusterView, chosen: Route<AnyPath> | undefined): Reply {
+  if (chosen === undefined) return null;
+  const member = chosen.forwardTo ?? view.self;
   return new MapReply([
-    ['path', route.path],
+    ['path', chosen.path],
     ['member', member],
     ['node', view.nameOf(member)],
-    ['reason', route.reason],
+    ['reason', chosen.reason],
   ]);
 }
 
@@ -69,10 +128,10 @@ function explainReplicas(deps: ExplainDeps, row: RowName): Promise<Reply[]> {
   return Promise.all(members.map((id) => explainReplica(deps, row, id)));
 }
 
-function explainReplica({ view, coordinator, clock }: ExplainDeps, row: RowName, id: MemberId): Promise<Reply> {
+function explainReplica({ view, runner, clock }: ExplainDeps, row: RowName, id: MemberId): Promise<Reply> {
   const startUs = clock.monotonicUs();
   return new Promise((resolve) => {
-    coordinator.deliver(id, { kind: 'read', row, digest: true }, priority.CLIENT, (answer) => {
+    runner.coordinator.deliver(id, { kind: 'read', row, digest: true }, priority.CLIENT, (answer) => {
       resolve(
         new MapReply([
           ['member', id],

@@ -44,7 +44,7 @@ import type { SeveralRowsDeps } from './cluster-deps.ts';
 import { type ClusterDeps, ROUTER, type Router } from '../dispatch/cluster/router.ts';
 import { ClusterKeyspace } from './scans/cluster-keyspace.ts';
 import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
-import { explainOneKey, explainRoute } from './cluster-explain.ts';
+import { explain } from './cluster-explain.ts';
 import { type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from '../dispatch/cluster/cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
 import {
@@ -59,7 +59,7 @@ import { AFTERWARDS, type ExecPart, planExec } from './exec-plan.ts';
 import { countHits } from '../dispatch/hits.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { type PendingReply, whenSettled } from '../dispatch/pending-reply.ts';
-import { ErrorReply, MapReply, OK, type Reply } from '../commands/reply.ts';
+import { ErrorReply, OK, type Reply } from '../commands/reply.ts';
 import { TOLD } from '../dispatch/observe/observer.ts';
 import { orderOf } from './pipeline/pipeline-order.ts';
 import type { PendingRunner } from './pending-run.ts';
@@ -83,16 +83,7 @@ import { SystemChanges } from './system/system-change.ts';
 import { SystemRows } from './system/system-rows.ts';
 import { keyIndexes } from '../commands/table.ts';
 import { forgetTransaction } from '../dispatch/transaction.ts';
-import {
-  route,
-  type RouteView,
-  type Write,
-  type AnyPath,
-  FLUSH_MARKER,
-  LOCAL,
-  type Route,
-  type Shortcut,
-} from './route.ts';
+import type { RouteView } from './route.ts';
 import { NodeRouteView } from './route-view.ts';
 import { NO_MARKS } from './transaction-runner.ts';
 import type { RemoteStreams } from './remote-streams.ts';
@@ -459,7 +450,7 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
    * Whether an MSET runs as one SET for each key. It does if every key is written at a level below quorum, because an
    * MSET cannot be atomic at such a level.
    */
-  private isSplit(client: Client, command: AnyCommand, args: Args): boolean {
+  isSplit(client: Client, command: AnyCommand, args: Args): boolean {
     if (command.eachPairAs === undefined || args.count % 2 === 0) return false;
     for (let i = 1; i < args.count; i += 2) {
       const row = this.rowAt(client.database, args, i);
@@ -519,49 +510,14 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
   }
 
   explain(client: Client, given: Args): Promise<Reply> {
-    return this.host.admit(client, given, (command, args) => this.explainAdmitted(client, command, args));
-  }
-
-  private async explainAdmitted(client: Client, command: AnyCommand, args: Args): Promise<Reply> {
-    const planned = new Planned();
-    planOf(command, args, planned);
-    const { view, coordinator, routeView } = this;
-    const isRouted = this.takes(command) && view.topology !== undefined;
-    if (planned.kind === plan.ROW && isRouted) {
-      const deps = { view, coordinator, routeView, clock: this.server.env.clock };
-      const run = this.part(client, command, args, planned.keyAt);
-      return explainOneKey(deps, run, isWrite(command) ? this.shortcutsOf(run) : []);
-    }
-    const write = planned.kind === plan.ROWS && isRouted ? this.firstWriteOf(client, command, args) : undefined;
-    return new MapReply([
-      ['command', command.name],
-      ['path', planned.kind === plan.LOCAL ? 'this node' : 'several rows: not run, see each key'],
-      ['route', explainRoute(view, write ? route(write, routeView) : this.fixedRouteOf(command))],
-    ]);
-  }
-
-  private fixedRouteOf(command: AnyCommand): Route<AnyPath> | undefined {
-    if (!isWrite(command)) return undefined;
-    if (this.isAlone) return LOCAL;
-    return command.name === 'flushall' || command.name === 'flushdb' ? FLUSH_MARKER : undefined;
-  }
-
-  /** Returns the shortcuts that the write would try, alone and in a pipeline, if it were not sent through KV.EXPLAIN. */
-  private shortcutsOf(run: ClientCommand): Shortcut[] {
-    const { client, command, args, row } = run;
-    run.level = this.levels.levelOf(client, row, false);
-    const alone: Shortcut[] = this.sole?.admits(client, command, args) === true ? ['sole-replica'] : [];
-    return run.batching === 'claims' ? [...alone, ...this.lines.shortcutsOf(row)] : alone;
-  }
-
-  /** Returns the first write that a command on several keys would make, or undefined if it would make none. */
-  private firstWriteOf(client: Client, command: AnyCommand, args: Args): Write | undefined {
-    if (!this.isSplit(client, command, args))
-      return this.several.writeOf(client, command, args, this.levels.beyondOf(client));
-    const name = command.eachPairAs as string;
-    const run = this.part(client, this.host.table.get(name) as AnyCommand, Args.of(name, args.at(1), args.at(2)), 1);
-    run.level = this.levels.levelOf(client, run.row, false);
-    return run;
+    const deps = {
+      runner: this,
+      view: this.view,
+      several: this.several,
+      table: this.host.table,
+      clock: this.server.env.clock,
+    };
+    return this.host.admit(client, given, (command, args) => explain(deps, client, command, args));
   }
 
   metrics(): Readonly<Record<string, number>> {
