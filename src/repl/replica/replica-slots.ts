@@ -222,7 +222,7 @@ export class ReplicaSlots {
       store.write(batch);
     } catch (error) {
       noteError(error);
-      env.timers.after(retryMs.UPKEEP, () => this.unblock(topology));
+      this.life.after(env.timers, retryMs.UPKEEP, () => this.unblock(topology));
       return;
     }
     this.emptied = { clusterId, epoch };
@@ -275,6 +275,6 @@ export class ReplicaSlots {
     this.isReading = true;
     env.log.error('failed to read which slots are newly assigned to this node; retrying', { cause: String(error) });
     noteError(error);
-    env.timers.after(retryMs.UPKEEP, () => this.readAgain());
+    this.life.after(env.timers, retryMs.UPKEEP, () => this.readAgain());
   }
 }

@@ -290,7 +290,7 @@ export class TopologyJoin {
         if (reason !== undefined) {
           this.env.log.warn('refused a node that asked to join', { reason });
           this.scan = undefined;
-        } else this.later(SCAN_VALID_MS, () => (this.scan = undefined));
+        } else this.life.after(this.env.timers, SCAN_VALID_MS, () => (this.scan = undefined));
         return reason;
       },
       (error: unknown) => {
@@ -468,10 +468,6 @@ export class TopologyJoin {
   }
 
   private pause(): Promise<void> {
-    return new Promise((resolve) => this.later(retryMs.DELIVERY, resolve));
-  }
-
-  private later(ms: number, run: () => void): void {
-    this.life.after(this.env.timers, ms, run);
+    return new Promise((resolve) => this.life.after(this.env.timers, retryMs.DELIVERY, resolve));
   }
 }

@@ -347,7 +347,7 @@ export class TopologyKeeper implements ClusterView {
 
   private reached(epoch: number): Promise<void> {
     return new Promise((resolve) => {
-      if (!this.reach(epoch, resolve)) this.later(() => void this.reached(epoch).then(resolve));
+      if (!this.reach(epoch, resolve)) this.retry(() => void this.reached(epoch).then(resolve));
     });
   }
 
@@ -368,7 +368,7 @@ export class TopologyKeeper implements ClusterView {
         await this.values.setValue(TOPOLOGY_KNOWN, this.bytesOf(newest));
       } catch (error) {
         if (!isRetry) this.env.log.error('failed to store the topology document; retrying', { reason: String(error) });
-        this.later(() => void this.persist(true));
+        this.retry(() => void this.persist(true));
         return;
       }
       if (!this.life.isOver) this.enforce(newest);
@@ -426,7 +426,7 @@ export class TopologyKeeper implements ClusterView {
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === 0;
       if (isAnswer && outcome.message.payload.length > 0) this.takeFetched(name, outcome.message.payload);
       // Try again if the epoch is still missing. The peer that was asked may be down, or may not have stored it yet.
-      if ((this.newest?.epoch ?? 0) < this.wanted) this.later(() => this.fetch());
+      if ((this.newest?.epoch ?? 0) < this.wanted) this.retry(() => this.fetch());
     });
   }
 
@@ -442,7 +442,7 @@ export class TopologyKeeper implements ClusterView {
     }
   }
 
-  private later(run: () => void): void {
+  private retry(run: () => void): void {
     this.life.after(this.env.timers, retryMs.CATCH_UP, run);
   }
 }

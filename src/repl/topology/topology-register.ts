@@ -227,7 +227,7 @@ export class TopologyRegister {
   }
 
   private goOn(afterMs: number): void {
-    this.later(afterMs, () => {
+    this.life.after(this.env.timers, afterMs, () => {
       this.isBusy = false;
       this.begin();
     });
@@ -333,10 +333,6 @@ export class TopologyRegister {
       this.env.log.error('malformed answer from a topology voter', { reason: thrown.message });
       return REFUSED;
     }
-  }
-
-  private later(delayMs: number, run: () => void): void {
-    this.life.after(this.env.timers, delayMs, run);
   }
 
   private nowMs(): number {
