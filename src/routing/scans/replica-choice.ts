@@ -11,7 +11,7 @@ import type { BucketLayout, BucketRange } from './bucket-layout.ts';
  */
 export type IsEnough = (tally: Tally, mask: number) => boolean;
 
-export class ReplicaChoice implements Buckets {
+export class ReplicaChoice implements ReplicaBuckets {
   /** Whether the query gives this choice up if one of its replicas becomes late. */
   untilLate = false;
   readonly layout: BucketLayout;
@@ -115,7 +115,7 @@ function taggedBuckets(layout: BucketLayout, prefixes: readonly ByteText[]): num
 }
 
 /** A bucket is a set of slots for which the same replicas are asked. */
-export interface Buckets {
+export interface ReplicaBuckets {
   bucketOf(key: ByteText): number;
   /** How many replicas are asked for the bucket. */
   replicasOf(bucket: number): number;

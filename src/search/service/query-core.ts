@@ -16,7 +16,7 @@
 import type { ByteText } from '../../util/byte-text.ts';
 import { compareRanked, type Order, type Ranked } from '../query/search.ts';
 import { assert, must } from '../../util/assert.ts';
-import type { Buckets } from '../../routing/scans/replica-choice.ts';
+import type { ReplicaBuckets } from '../../routing/scans/replica-choice.ts';
 import {
   agreedCounts,
   BY_KEY,
@@ -45,7 +45,7 @@ const MAX_ROUNDS = 48;
 
 export interface QueryOptions {
   readonly order: Order;
-  readonly buckets: Buckets;
+  readonly buckets: ReplicaBuckets;
   readonly offset: number;
   readonly limit: number;
   /** If given, the total is not counted beyond this number. */

@@ -12,7 +12,7 @@ import type { ByteText } from '../../util/byte-text.ts';
 import { matchTask } from '../index/document-tasks.ts';
 import { type Match, NO_STATISTICS, type Search, type Statistics } from '../query/search.ts';
 import { assert, AssertionError, unreachable } from '../../util/assert.ts';
-import type { Buckets } from '../../routing/scans/replica-choice.ts';
+import type { ReplicaBuckets } from '../../routing/scans/replica-choice.ts';
 import { MAX_LISTED_KEYS, MAX_READ_KEYS, QueryCore, type QueryEffect, type QueryEvent } from './query-core.ts';
 import { BY_KEY, type ListRequest, lockedKeys, mergeLists, type ReplicaList } from './replica-lists.ts';
 import type { Caller, Hit, Load, Matches, Page, PageRequest } from './search-service.ts';
@@ -25,7 +25,7 @@ const UNSETTLED =
 export type Inspect<R> = (view: View, row: Row, key: ByteText) => R;
 
 /** The replicas that one attempt at a query asks. They cover every slot that the index can have keys in. */
-export interface Replicas extends Buckets {
+export interface Replicas extends ReplicaBuckets {
   list(request: ListRequest, statistics: Statistics): Sliced<readonly ReplicaList[]>;
   /**
    * With keys, each replica sends all its tuples. Otherwise only one does for each bucket, and all send its digest. If

@@ -4,7 +4,7 @@ import type { BucketCount } from '../index/local-search.ts';
 import type { ByteText } from '../../util/byte-text.ts';
 import { compareRanked, type Order, type Ranked } from '../query/search.ts';
 import { assert } from '../../util/assert.ts';
-import type { Buckets } from '../../routing/scans/replica-choice.ts';
+import type { ReplicaBuckets } from '../../routing/scans/replica-choice.ts';
 
 export const BY_KEY: Order = { by: 'key', isDescending: false };
 
@@ -40,7 +40,7 @@ export interface MergedLists {
   readonly horizon: Ranked | undefined;
 }
 
-export function mergeLists(lists: readonly ReplicaList[], order: Order, buckets: Buckets): MergedLists {
+export function mergeLists(lists: readonly ReplicaList[], order: Order, buckets: ReplicaBuckets): MergedLists {
   const horizon = horizonOf(lists, order);
   const byKey = new Map<ByteText, { first: Ranked; votes: number }>();
   for (const { matches } of lists) {
@@ -79,7 +79,7 @@ export function lockedKeys(lists: readonly ReplicaList[]): ReadonlyMap<ByteText,
 /** Adds up the buckets for which all replicas report the same keys, and returns the other buckets as disputed. */
 export function agreedCounts(
   lists: readonly Pick<ReplicaList, 'counts'>[],
-  buckets: Buckets,
+  buckets: ReplicaBuckets,
 ): { readonly sum: number; readonly disputed: ReadonlySet<number> } {
   const firsts: (BucketCount | undefined)[] = [];
   const allVotes: number[] = [];

@@ -5,7 +5,7 @@ import { type Chunk, selectTuples, type Table } from '../index/table.ts';
 import { slotOfAddress } from '../index/segments/columns.ts';
 import type { ByteText } from '../../util/byte-text.ts';
 import { budget, Pacer } from '../../util/budget.ts';
-import type { Buckets } from '../../routing/scans/replica-choice.ts';
+import type { ReplicaBuckets } from '../../routing/scans/replica-choice.ts';
 import { agreedCounts } from './replica-lists.ts';
 
 export interface Agreement<U> {
@@ -17,7 +17,7 @@ export interface Agreement<U> {
 /** Requires: only one table has the tuples of each bucket, and if several were asked for it, all have its digest. */
 export function* compareBuckets(
   tables: readonly Table[],
-  buckets: Buckets & { bucketOfSlot(slot: number): number },
+  buckets: ReplicaBuckets & { bucketOfSlot(slot: number): number },
 ): Generator<undefined, Agreement<number>> {
   const { disputed } = agreedCounts(tables, buckets);
   const offered = tables.flatMap(({ chunks }) => chunks);
@@ -42,7 +42,7 @@ const KEY_COST = 100;
 /** Requires: the tables have their keys. */
 export function* compareKeys(
   tables: readonly Pick<Table, 'chunks'>[],
-  buckets: Buckets,
+  buckets: ReplicaBuckets,
 ): Generator<undefined, Agreement<ByteText>> {
   const pacer = new Pacer();
   const first = new Map<ByteText, Digest>();
