@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { freePort } from '../support/free-port.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess, startKvorum, type StartOptions } from '../support/server-process.ts';
@@ -270,6 +271,7 @@ test('BGSAVE keeps as many checkpoints as it is told, and tells how it went', lo
   await ask(client, 'CONFIG', 'SET', 'checkpoint-keep', '1');
   rmSync(checkpoints, { recursive: true });
   writeFileSync(checkpoints, 'in the way');
+  expectLogErrors(/ENOTDIR.*SAVE failed/);
   assert.match(String(await ask(client, 'SAVE')), /the save failed: /);
   assert.equal((await persistence(client)).get('rdb_last_bgsave_status'), 'err');
   assert.equal(await ask(client, 'GET', 'k'), '2', 'the server goes on');
