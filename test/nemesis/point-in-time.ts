@@ -138,11 +138,8 @@ try {
 
   await cluster.restart(2);
   await cluster.settleAll();
-  await until(
-    'the node that was down is empty too',
-    async () => (await ask(first.port, ['FLUSHALL'])) instanceof RespSimple,
-  );
-  await succeeds('restore', ...target, '--at', beforeFlush, '--server', first.address);
+  // The node that was down may still have its keys, and the restore must wait for it.
+  console.log((await succeeds('restore', ...target, '--at', beforeFlush, '--server', first.address)).trimEnd());
   ledger.audit(await ask(first.port, ledger.question), toMs);
   console.log('the FLUSHALL is undone in the running cluster');
   await cluster.destroy();

@@ -19,6 +19,7 @@ import { bytesText } from '../../util/bytes.ts';
 import { counted, printable } from '../tool.ts';
 import { type BackupList, bytesOfList, policiesOf, refuseMissingTables } from './backup-list.ts';
 import { BackupRows } from './backup-rows.ts';
+import { becomesEmpty, majorityHasKeys } from './empty-cluster.ts';
 import type { BackupPlace } from './place.ts';
 import { ReplicaFeeds } from './replica-feeds.ts';
 import type { RestoreParts } from './restore-parts.ts';
@@ -111,14 +112,14 @@ export class OnlineRestore {
       if (loading.length > 0 && (absent.length === 0 || isFinishing)) return loading;
       // Only one process begins, because it cancels the restore everywhere if a node refuses.
       if (part.number > 1) {
-        if (nodes.some(({ keys }) => keys > 0) && loading.length === 0) throw this.notEmpty(nodes);
+        if (loading.length === 0 && majorityHasKeys(nodes)) throw this.notEmpty(nodes);
         if (!isWaiting) parts.print(`waiting for part 1/${part.count} to begin the restore`);
         isWaiting = true;
         await sleep(parts.env.timers, BEGIN_POLL_MS);
       } else if (loading.length > 0)
         await Promise.all(absent.map(({ connection }) => target.beginAt(connection, name, list)));
-      else if (nodes.some(({ keys }) => keys > 0)) throw this.notEmpty(nodes);
-      else await target.begin(name, list);
+      else if (await becomesEmpty(() => target.statuses(), parts)) await target.begin(name, list);
+      else throw this.notEmpty(nodes);
     }
   }
 

@@ -12,8 +12,8 @@ import { type BackupList, clockCeilingOf, policiesOf } from './backup-list.ts';
 import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
 
 /** How long a cluster may take to become ready: a new one has to place its slots, and leases have to end. */
-const READY_MS = 120_000;
-const READY_POLL_MS = 500;
+export const READY_MS = 120_000;
+export const READY_POLL_MS = 500;
 
 export interface TargetParts extends ConnectionParts {
   readonly clock: Clock;
