@@ -125,9 +125,13 @@ async function assertRestored(...nodes: number[]): Promise<void> {
   }
 }
 
-/** Serves the backups as the S3 bucket `backups`, and counts how often each object is read. */
+/** Serves the backups as the read-only S3 bucket `backups`, and counts how often each object is read. */
 async function serveBucket(reads: Map<string, number>): Promise<Server> {
   const server = createServer((request, response) => {
+    if (request.method !== 'GET') {
+      response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>');
+      return;
+    }
     const { pathname, searchParams } = new URL(request.url ?? '', 'http://store');
     const prefix = searchParams.get('prefix');
     if (prefix === null) {
@@ -223,6 +227,7 @@ void test('after a cancelled restore and FLUSHALL, two processes restore from a 
   try {
     const outputs = await Promise.all(['2/2', '1/2'].map((part) => restores('s3://backups', '--part', part)));
     assert.match(outputs.join(), /the cluster serves clients/);
+    for (const output of outputs) assert.match(output, /warning: cannot write to s3:/);
   } finally {
     bucket.close();
   }
