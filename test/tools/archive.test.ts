@@ -6,6 +6,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { archiveField, ArchiverProcess, momentNow } from '../support/archiver-process.ts';
+import { expectLogErrors } from '../support/log-errors.ts';
 import { long } from '../support/long-tests.ts';
 import { startMachine } from '../support/machine-process.ts';
 import { succeeds } from '../support/run-tool.ts';
@@ -55,6 +56,7 @@ test('keys with a prefix come back under another name or into another database',
 });
 
 test('a node retains its WAL through a crash, and beyond its limit there is a loud gap', long(), async (t) => {
+  expectLogErrors(/dropped WAL that is not archived yet/);
   const { nodes, port, address, directory, target, archive, askAt } = await setUp(t);
   const large = randomBytes(1_500_000).toString('hex');
   await (await archive()).end('SIGKILL');
