@@ -65,8 +65,9 @@ function offendingLines(text: string): number[] {
     }
     for (const { id, init } of node.declarations ?? []) {
       // An array that is filled later starts as a literal too.
-      const grows = new RegExp(String.raw`\b${id?.name}\.(?:push|unshift|splice)\(|All\(${id?.name},`).test(text);
-      if (node.kind === 'const' && !grows && hasFixedLength(init, fixed)) fixed.add(id?.name);
+      const grows = (): boolean =>
+        new RegExp(String.raw`\b${id?.name}\.(?:push|unshift|splice)\(|All\(${id?.name},`).test(text);
+      if (node.kind === 'const' && hasFixedLength(init, fixed) && !grows()) fixed.add(id?.name);
       else fixed.delete(id?.name);
     }
     const spreads = node.arguments?.some((arg) => arg.type === 'SpreadElement' && !hasFixedLength(arg.argument, fixed));

@@ -10,6 +10,7 @@ const FIXED: readonly Step[] = [
   testStep('redis-compat-tests/compat.test'),
   COMPAT_ON_THREE_NODES,
   testStep('test/access/walk.test'),
+  testStep('test/docs/references.test'),
   testStep('test/sim/node/combined.test'),
   testStep('test/sim/archive/archive.test'),
   programStep('simulated', 'test/sim/cost/main'),

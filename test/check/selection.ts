@@ -9,7 +9,9 @@ import { SUITES } from './suites.ts';
 const ALWAYS_QUICK = [
   'test/tour/tour.test',
   'test/house-rules.test',
+  'test/house-rules-wiring.test',
   'test/call-spreads.test',
+  'test/check/names.test',
   'test/docs/commands.test',
   'test/engine/engine.test',
   'test/cluster/bus.test',
