@@ -49,6 +49,7 @@ export class BackupRows {
   /** No version of the rows that have been read is above this stamp. */
   newestStamp: number;
   private readonly parts: RestoreParts;
+  private readonly place: BackupPlace;
   private readonly list: BackupList;
   private readonly directory: string;
   private readonly tables: FetchedTables;
@@ -61,12 +62,19 @@ export class BackupRows {
   private scratch: Scratch | undefined = undefined;
 
   /** `directory` is created, and removed by `close`. */
-  constructor(parts: RestoreParts, place: BackupPlace, list: BackupList, directory: string) {
+  constructor(
+    parts: RestoreParts,
+    place: BackupPlace,
+    list: BackupList,
+    directory: string,
+    tables = new FetchedTables(parts.env, place, directory),
+  ) {
     this.parts = parts;
+    this.place = place;
     this.list = list;
     this.directory = directory;
     this.newestStamp = clockCeilingOf(list);
-    this.tables = new FetchedTables(parts.env, place, directory);
+    this.tables = tables;
     this.replicas = list.nodes.map(({ node }) => ownershipOf(list, node));
     parts.disk.makeDirectory(directory);
   }
@@ -74,6 +82,17 @@ export class BackupRows {
   /** Passes each row of these slots to `sink`. Requires: the ranges of successive calls ascend. */
   async read(slots: SlotRange, sink: RowSink, reached: (slot: number) => void): Promise<void> {
     await this.tables.dropBefore(slots.from);
+    await this.merge(slots, sink, reached);
+  }
+
+  /** Passes the rows of these slots to `sink` before their turn. `read` passes them again, from the same fetched tables. */
+  async readAhead(slots: ReadonlySet<number>, sink: RowSink): Promise<void> {
+    // Settling a row changes the state of its reader.
+    const ahead = new BackupRows(this.parts, this.place, this.list, this.directory, this.tables);
+    for (const slot of slots) await ahead.merge({ from: slot, end: slot + 1 }, sink, () => {});
+  }
+
+  private async merge(slots: SlotRange, sink: RowSink, reached: (slot: number) => void): Promise<void> {
     const sources: RowSource[] = [];
     try {
       for (const [i, node] of this.list.nodes.entries()) {

@@ -65,7 +65,8 @@ export async function restoreKeys(words: KeyRestoreWords, parts: KeyRestoreParts
     const restored = await inBackup(words.source, words.choice, parts, async ({ place, name, list }) => {
       await refuseMissingTables(place, name, list);
       if (returnsToIndexes(words)) {
-        const stored = await systemValues(new BackupRows(parts, place, list, directory), [CATALOG_ROW]);
+        const backup = new BackupRows(parts, place, list, directory);
+        const stored = await systemValues(backup, [CATALOG_ROW]).finally(() => backup.close());
         indexes = indexesOver(latin1(words.prefix), stored.get(CATALOG_ROW));
       }
       parts.disk.makeDirectory(directory);

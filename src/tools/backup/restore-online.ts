@@ -64,7 +64,7 @@ export class OnlineRestore {
 
   /** Rejects with an error for the operator. */
   async run(): Promise<void> {
-    const { target, place, name, list, isExact } = this.options;
+    const { parts, target, place, name, list, directory, isExact } = this.options;
     await refuseMissingTables(place, name, list);
     if (isExact) await this.refuseOlderNodes();
     const nodes = await this.begin();
@@ -76,7 +76,8 @@ export class OnlineRestore {
           list,
           isExact,
         );
-        await this.load(nodes);
+        const rows = new BackupRows(parts, place, list, directory);
+        await this.load(nodes, rows).finally(() => rows.close());
       }
       await this.finish();
     } catch (error) {
@@ -130,16 +131,15 @@ export class OnlineRestore {
     return new Error(`${why}, and only an empty cluster can be restored into; FLUSHALL would empty it`);
   }
 
-  private async load(nodes: readonly NodeStatus[]): Promise<void> {
-    const { parts, place, name, list, directory, isExact } = this.options;
+  private async load(nodes: readonly NodeStatus[], rows: BackupRows): Promise<void> {
+    const { parts, name, list, isExact } = this.options;
     const { clock } = parts.env;
     const ranges = this.rangesToLoad(nodes);
     const total = slotCount(ranges);
     const slotBytes = bytesOfList(list) / SLOT_COUNT;
     const wanted = isExact ? DEFINITION_ROWS : [CATALOG_ROW];
-    const definitions = await systemValues(new BackupRows(parts, place, list, directory), wanted);
+    const definitions = await systemValues(rows, wanted);
     const { stamp, actor } = nodes.map(({ ballot }) => ballot).reduce(maxVersion);
-    const rows = new BackupRows(parts, place, list, directory);
     const feeds = new ReplicaFeeds({
       backup: name,
       stamps: new Restamping(stamp, definitions.get(CATALOG_ROW)),
@@ -170,7 +170,6 @@ export class OnlineRestore {
       await feeds.drain();
     } finally {
       parts.progress.end();
-      rows.close();
     }
     const seconds = (monotonicMs(clock) - startMs) / 1000;
     parts.print(`loaded ${counted(feeds.keys, 'key')}, ${bytesText(feeds.bytes)}, in ${seconds.toFixed(1)} s`);

@@ -5,18 +5,13 @@ import { copyOf, latin1 } from '../../util/bytes.ts';
 import type { BackupRows } from './backup-rows.ts';
 import { type RowSource, stringOf } from './row-source.ts';
 
-/** Returns the values of those rows that the backup has, and closes it. */
+/** Returns the values of those rows that the backup has. */
 export async function systemValues(backup: BackupRows, rows: readonly RowName[]): Promise<Map<RowName, Uint8Array>> {
   const values = new Map<RowName, Uint8Array>();
   const copy = async (source: RowSource): Promise<void> => {
     const key = source.key as Uint8Array;
     if (rows.includes(latin1(key))) values.set(latin1(key), copyOf(await stringOf(source, key, source.head)));
   };
-  try {
-    for (const slot of new Set(rows.map(slotOfRow).sort((a, b) => a - b)))
-      await backup.read({ from: slot, end: slot + 1 }, { copy }, () => {});
-    return values;
-  } finally {
-    backup.close();
-  }
+  await backup.readAhead(new Set(rows.map(slotOfRow).sort((a, b) => a - b)), { copy });
+  return values;
 }
