@@ -63,7 +63,7 @@ async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
     });
     const machine = cluster.addMachine({ name: machineName(index), args });
     machine.disk.faults = { ...machine.disk.faults, slowness: 0.1 };
-    machine.diskFaults = machine.disk.faults;
+    machine.diskFaultsAtStart = machine.disk.faults;
     machine.start();
   }
   const isFormed = await cluster.reaches(() => areReady(machines), { withinMs: FORMING_MS, stepMs: STEP_MS });

@@ -67,7 +67,8 @@ export class Machine {
   disk: SimDisk;
   /** The product, while it serves. */
   node: Node | undefined;
-  diskFaults: DiskFaults = noFaults();
+  /** Each start copies these to `disk.faults`, so changing them does not affect a running machine. */
+  diskFaultsAtStart: DiskFaults = noFaults();
   /** The chance that a lookup of something that was not used lately misses (cold-cache.ts). It counts from the next start. */
   missChance = 0;
   /** Whether the node writes blob files however little data it has. It counts from the next start. */
@@ -129,7 +130,7 @@ export class Machine {
     if (!this.host.hasPower) world.network.powerOn(this.host);
     const { life } = this;
     const env = this.env(life);
-    this.disk.faults = { ...this.diskFaults };
+    this.disk.faults = { ...this.diskFaultsAtStart };
     this.disk.onCrash = () => {
       life.kill();
       world.loop.post(0, () => this.end(this.random.chance(0.5) ? 'killed' : 'power cut'));
@@ -281,7 +282,7 @@ export class Machine {
 
   /** Nothing goes wrong with the disk any more. */
   heal(): void {
-    this.diskFaults = noFaults();
+    this.diskFaultsAtStart = noFaults();
     this.disk.faults = noFaults();
     this.disk.capacityBytes = Number.POSITIVE_INFINITY;
     this.disk.crashAtOperation = Number.POSITIVE_INFINITY;

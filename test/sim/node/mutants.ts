@@ -187,7 +187,7 @@ export const mutants = {
     nodes: 3,
     swarm: {},
     schedule: 'readerWithSlowDisk',
-    seed: 16,
+    seed: 1,
   },
   hintsWhatIsNotChosen: {
     why: 'a write that an owner missed becomes a hint before it is known to be chosen',

@@ -116,7 +116,7 @@ scenario('a member that starts slowly does not end a key whose deadline was lift
   await stage.loop.advance(5_000);
   // So that it is part of every majority.
   must(stage.machines[1], 'a machine').end('killed');
-  machine.diskFaults.slowness = 100;
+  machine.diskFaultsAtStart.slowness = 100;
   machine.start();
   await stage.until(() => machine.node !== undefined, 'it serves', 10);
   machine.heal();

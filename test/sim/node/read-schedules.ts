@@ -6,8 +6,8 @@ import { Stage } from './stage.ts';
 /** Until who is out of reach is known to be. */
 const NOTICED_MS = 1_500;
 
-/** Until a message has arrived; a slow disk takes much longer. */
-const ARRIVED_MS = 2;
+/** Until a message has arrived and a normal disk has synced it; a slow disk takes much longer. */
+const ARRIVED_MS = 10;
 
 const HEALED_MS = 8_000;
 
@@ -20,8 +20,9 @@ export async function readerWithSlowDisk(seed: number): Promise<string | undefin
   stage.isolate(third, 'both');
   await loop.advance(NOTICED_MS);
   await stage.ask(writer, 'SET', 'k', 'old');
-  must(machines[reader], 'a machine').diskFaults.slowness = 1_000;
-  void stage.begin(writer, 'SET', 'k', 'new');
+  must(machines[reader], 'a machine').disk.faults.slowness = 30;
+  // At quorum, the writer would store its own copy only after the reader's answer.
+  void stage.begin(writer, 'KV.WITH', 'one', 'SET', 'k', 'new');
   await loop.advance(ARRIVED_MS);
   const seen = await stage.ask(reader, 'GET', 'k');
   for (const machine of machines) machine.end('power cut');

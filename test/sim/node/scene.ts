@@ -315,7 +315,7 @@ class Scene extends SimCluster {
     this.isOpen = true;
     this.network.faults = { ...swarm.network };
     for (const machine of this.machines) {
-      machine.diskFaults = { ...swarm.disk };
+      machine.diskFaultsAtStart = { ...swarm.disk };
       machine.disk.faults = { ...swarm.disk };
     }
     for (const client of this.clients) client.start();

@@ -307,7 +307,7 @@ async function slowDisks(seed: number): Promise<string | undefined> {
   for (const key of keys) await stage.ask(0, 'SET', key, 'old');
   await loop.advance(WRITTEN_MS);
   const slow = machines.slice(1);
-  for (const machine of slow) machine.diskFaults.slowness = 100;
+  for (const machine of slow) machine.disk.faults.slowness = 100;
   const replies = await loop.settle(Promise.all(keys.map((key) => stage.begin(0, 'SET', key, 'new'))));
   for (const machine of machines) machine.end('power cut');
   for (const machine of slow) {

@@ -27,7 +27,7 @@ export class WholeCluster extends LargeCluster {
       const name = hostOf(index);
       const args = [...argumentsOf({ ...setting, index, seeds: [] }), '--bind', name, ...flags];
       const machine = cluster.addMachine({ name, args });
-      machine.diskFaults = { ...machine.diskFaults, slowness: 0.1 };
+      machine.diskFaultsAtStart = { ...machine.diskFaultsAtStart, slowness: 0.1 };
     }
     // Each node first founds a cluster of its own, which gives it an identity. Then its topology is replaced.
     await cluster.startAll();
