@@ -56,7 +56,8 @@ const PROBES = {
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },
   weed: { command: ['weed', 'version'], isForSuites: true },
-  'docker-compose': { command: ['docker-compose', 'version'], debianPackage: 'docker-compose', isForSuites: true },
+  /** From conda-forge. Debian 12 has version 1, which cannot read the Compose file. */
+  'docker-compose': { command: ['docker-compose', 'version'], output: /^Docker Compose /, isForSuites: true },
   /** They also need root. */
   'network namespaces': {
     command: ['unshare', '--net', 'ip', 'link'],
