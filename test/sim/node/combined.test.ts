@@ -30,9 +30,10 @@ void test('workloads and faults in combination, seeds 1 to 10', async () => {
 });
 
 for (const name of Object.keys(INGREDIENTS)) {
-  void test(`the combined runs catch the wrong product ${name}`, long(name === 'expiresRefill'), async () => {
+  void test(`the combined runs catch the wrong product ${name}`, long(name === 'expiresRefill'), async (t) => {
     const { caught, output } = await hunt(name, { seed: 1, seeds: 500, words: COMBINED });
     assert.ok(caught, output);
+    t.diagnostic(output.trimEnd());
     if (FAVOURED[name] === undefined) return;
     // No other run has this mix of faults, so the failure might not be the mutant's.
     const seed = Number(/^caught by seed (\d+)/m.exec(output)?.[1]);

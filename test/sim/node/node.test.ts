@@ -142,10 +142,11 @@ scenario('a session does not read behind what it wrote, though a majority has no
 const SEEDS_AFTER_FIRST = 150;
 const MUTANTS_IN_TEST: readonly MutantName[] = ['answersClientsBeforeDurable', 'readsOwnCopy'];
 for (const name of Object.keys(mutants) as MutantName[]) {
-  void test(`the wrong product ${name} is caught`, long(MUTANTS_IN_TEST.includes(name)), async () => {
+  void test(`the wrong product ${name} is caught`, long(MUTANTS_IN_TEST.includes(name)), async (t) => {
     const { seed } = mutants[name];
     const { caught, output } = await hunt(name, { seed, seeds: SEEDS_AFTER_FIRST });
     assert.ok(caught, output);
+    t.diagnostic(output.trimEnd());
   });
 }
 
