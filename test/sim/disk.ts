@@ -97,6 +97,8 @@ export class SimDisk {
   };
 
   isCorrupted = false;
+  /** Whether a process has seen that the space is limited. It may then refuse writes although none has failed. */
+  hasShownLimit = false;
   readonly loop: EventLoop;
   readonly #random: Prng;
   #platter = new Platter();
@@ -394,6 +396,7 @@ export class SimDisk {
   }
 
   freeBytes(): number {
+    this.hasShownLimit ||= Number.isFinite(this.capacityBytes);
     return Math.max(0, Math.min(this.capacityBytes - this.#platter.usedBytes, Number.MAX_SAFE_INTEGER));
   }
 

@@ -351,6 +351,7 @@ export class Machine {
   private explains(message: string, line: string): boolean {
     return (
       ((this.hasHadDiskFaults || this.disk.isCorrupted) && DISK_ERRORS.test(message)) ||
+      (this.disk.hasShownLimit && line.includes('the disk is full')) ||
       (this.disk !== this.firstDisk && OLDER_COPY.test(line))
     );
   }
