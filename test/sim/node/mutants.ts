@@ -288,7 +288,7 @@ export const mutants = {
     replace: '...[]',
     nodes: 3,
     swarm: copying,
-    seed: 13,
+    seed: 27,
   },
   endsMovesAtAMajority: {
     why: 'a move is over when a majority of the new owners has each row, and nobody looks whether the others get it',
