@@ -32,12 +32,19 @@ export async function lostHints(seed: number): Promise<string | undefined> {
   await stage.until(() => !isMoving(), 'the moves end without the newcomer');
   await stage.loop.advance(GONE_MS);
 
+  const share = Array.from({ length: KEYS }, (_, i) => `key:${i}`).filter((key) =>
+    stage.replicasOf(key).includes(joins),
+  );
+
   const machine = must(stage.machines[lost], 'a machine');
   const identity = must(idOf(machine.node), 'a node');
   machine.end('killed');
   machine.loseDisk();
   stage.network.mendAll();
   await stage.loop.advance(GONE_MS);
+  // The moves that follow the removal would copy the missing rows too, and so hide a comparison that does not.
+  const stored = must(stage.machines[joins]?.node, 'it serves').server.keyspace.state.counts.total(0);
+  if (stored !== share.length) return `the newcomer has ${stored} of its ${share.length} keys`;
   let told = await stage.ask(asked, 'CLUSTER', 'FORGET', identity);
   for (let tries = 1; tries < FORGET_TRIES && told !== '+OK'; tries++) {
     told = await stage.ask(asked, 'CLUSTER', 'FORGET', identity);
