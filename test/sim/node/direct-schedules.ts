@@ -16,7 +16,7 @@ const HEALED_MS = 4_000;
 
 const NODES = [0, 1, 2] as const;
 
-function countsOf(stage: Stage, index: number): { readonly directChanges: number; readonly collisions: number } {
+function countsOf(stage: Stage, index: number): Readonly<Record<'directChanges' | 'collisions' | 'uncertain', number>> {
   return clusterOf(must(stage.machines[index], 'a machine')).coordinator.counts;
 }
 
@@ -68,6 +68,32 @@ export async function collidingChanges(seed: number): Promise<string | undefined
   return stage.violations[0] ?? wrong[0] ?? (collisions < 20 ? `only ${collisions} changes have collided` : undefined);
 }
 
+/**
+ * The coordinator writes a row while another replica's direct write of it is open, and that replica then writes again. A node
+ * finds out the outcome of an uncertain write before it replies, so only the counters show that one has outbid the other.
+ */
+export async function coordinatorBesideDirect(seed: number): Promise<string | undefined> {
+  const stage = await open(seed);
+  const [coordinator, proposer, third] = stage.replicasOf('n') as [number, number, number];
+  // A write that may publish a notification does not take the fast path.
+  await stage.ask(coordinator, 'CONFIG', 'SET', 'notify-keyspace-events', 'KEA');
+  cut(stage, third, proposer);
+  cut(stage, proposer, coordinator);
+  const { reply } = await beginDirect(stage, proposer, 'INCR', 'n');
+  await stage.loop.advance(MOMENT_MS);
+  const second = await stage.ask(coordinator, 'INCR', 'n');
+  stage.network.mend(machineName(third), machineName(proposer));
+  await stage.loop.advance(MOMENT_MS);
+  stage.network.mendAll();
+  const first = await stage.loop.settle(reply);
+  const before = countsOf(stage, proposer).directChanges;
+  const told = [first, second, await stage.ask(proposer, 'INCR', 'n')].join(' ');
+  const { directChanges, uncertain } = countsOf(stage, proposer);
+  if (told !== ':1 :2 :3') return `three INCR were answered ${told}`;
+  if (directChanges > before) return 'a reserved row was written directly';
+  return stage.violations[0] ?? (uncertain > 0 ? 'an open direct write was outbid' : undefined);
+}
+
 /** A replica has not got the last change yet: its own must not be built on what it has. */
 export async function staleProposer(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
@@ -103,8 +129,8 @@ export async function lostDirectAnswers(seed: number): Promise<string | undefine
 }
 
 /**
- * Two replicas begin a change of one row. The earlier one reaches the other proposer, the later one the third replica:
- * if that proposer took the earlier one in spite of its own ballot, both would be chosen, and built on the same state.
+ * Two replicas begin a change of one row. The earlier one reaches both others, and then the later one the first proposer:
+ * if the second proposer took the earlier one in spite of its own ballot, both would be chosen, and built on the same state.
  */
 export async function forgottenOwnPromise(seed: number): Promise<string | undefined> {
   const stage = await open(seed);
@@ -112,13 +138,15 @@ export async function forgottenOwnPromise(seed: number): Promise<string | undefi
   const [early, late, third] = NODES;
   stage.isolate(early, 'out');
   stage.isolate(late, 'out');
+  cut(stage, third, early);
   const one = await beginDirect(stage, early, 'INCR', 'n');
   await loop.advance(MOMENT_MS);
   const two = await beginDirect(stage, late, 'INCR', 'n');
   for (const [from, to] of [
     [early, late],
+    [early, third],
     [late, early],
-    [late, third],
+    [third, early],
   ] as const) {
     await loop.advance(MOMENT_MS);
     network.mend(machineName(from), machineName(to));

@@ -405,7 +405,7 @@ export const mutants = {
     replace: '|| this.open[slot] >= 0 ||',
     nodes: 3,
     swarm: {},
-    schedule: 'collidingChanges',
+    schedule: 'coordinatorBesideDirect',
     seed: 7,
   },
   ignoresReservations: {
@@ -415,7 +415,7 @@ export const mutants = {
     replace: 'return 0;',
     nodes: 3,
     swarm: {},
-    schedule: 'collidingChanges',
+    schedule: 'coordinatorBesideDirect',
     seed: 7,
   },
   outbidsJournals: {

@@ -8,6 +8,7 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { noFaults } from '../disk.ts';
 import {
   collidingChanges,
+  coordinatorBesideDirect,
   forgottenOwnPromise,
   journalAmongDirect,
   lostDirectAnswers,
@@ -594,6 +595,7 @@ export const schedules = {
   slowDisks,
   readerWithSlowDisk,
   collidingChanges,
+  coordinatorBesideDirect,
   loneCoordinator,
   staleProposer,
   lostDirectAnswers,
