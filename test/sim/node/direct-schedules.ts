@@ -173,6 +173,9 @@ export async function journalAmongDirect(seed: number): Promise<string | undefin
   };
   const clients = Array.from({ length: 24 }, (_, i) => write(i % NODES.length, () => ['SET', `{t}${++last}`, 'v']));
   await loop.settle(Promise.all([...clients, write(0, () => ['MSET', '{t}a', 'v', '{t}b', 'v'])]));
+  // Direct writes must pause while the journal is being opened, or it opens only when they have ended.
+  const direct = NODES.reduce((sum: number, index) => sum + countsOf(stage, index).directChanges, 0);
+  if (direct > 0.75 * last) wrong.push(`the journal opened late: ${last} SET made ${direct} direct writes`);
   const isOpened = machines.some((machine) => clusterOf(machine).coordinator.leases?.metrics['journalsOpened'] === 1);
   return stage.violations[0] ?? wrong[0] ?? (isOpened ? undefined : 'no journal was opened');
 }
