@@ -27,7 +27,7 @@ export const pipelineMutants = {
     find: 'isAlone === true ? undefined : this.hiding(row)',
     replace: 'undefined',
     ...directed,
-    schedule: 'readBehindBatch',
+    schedule: 'earlyReadBehindBatch',
   },
   listsPastClaim: {
     why: 'a replica lists keys while a batch has claimed one',

@@ -87,7 +87,7 @@ async function batchAtOneReplica(
   seed: number,
   look: readonly string[],
   old: ReplyText,
-  isCutForGood = false,
+  { isCutForGood = false, lookAfterMs = NOTICED_MS } = {},
 ): Promise<string | undefined> {
   const stage = await Stage.open({ nodes: 3, seed });
   const { loop, network, machines } = stage;
@@ -104,7 +104,7 @@ async function batchAtOneReplica(
   cut(other, reader);
   network.resetBetween(must(machines[writer], 'a machine').host, must(machines[reader], 'a machine').host);
   network.mend(machineName(writer), machineName(reader));
-  await loop.advance(NOTICED_MS);
+  await loop.advance(lookAfterMs);
   const looked = stage.begin(reader, ...look);
   await loop.advance(ARRIVED_MS);
   if (!isCutForGood) network.mend(machineName(other), machineName(writer));
@@ -119,13 +119,18 @@ function readBehindBatch(seed: number): Promise<string | undefined> {
   return batchAtOneReplica(seed, ['GET', '{k}data'], 'nil');
 }
 
+/** The read comes while the writer still waits for the answer, so that the write of the data succeeds. */
+function earlyReadBehindBatch(seed: number): Promise<string | undefined> {
+  return batchAtOneReplica(seed, ['GET', '{k}data'], 'nil', { lookAfterMs: 30 });
+}
+
 function listBehindBatch(seed: number): Promise<string | undefined> {
   return batchAtOneReplica(seed, ['KEYS', '{k}data'], '[]');
 }
 
 /** The look is a change, which makes sure that the write of the data is never chosen. */
 function changeBehindBatch(seed: number): Promise<string | undefined> {
-  return batchAtOneReplica(seed, ['GETEX', '{k}data'], 'nil', true);
+  return batchAtOneReplica(seed, ['GETEX', '{k}data'], 'nil', { isCutForGood: true });
 }
 
 /** A batch is run on an outdated copy, and refused. Its commands must succeed all the same, and in order. */
@@ -144,6 +149,14 @@ async function collidingBatch(seed: number): Promise<string | undefined> {
   if (replies.shift() !== '$other') return 'the batch has missed an acknowledged write';
   if (flag === '$new' && data !== '$new') return `the data were ${data ?? 'not read'} after the flag was seen`;
   return stage.violations[0] ?? replies.find((reply) => reply !== '+OK');
+}
+
+/** The distance grows slowly, so that it becomes the usual one and nobody is late. */
+async function slowDown(stage: Stage, from: number, others: readonly number[]): Promise<void> {
+  for (const part of [0.5, 0.7, 0.85, 1]) {
+    for (const to of others) stage.network.lag(machineName(from), machineName(to), part * SLOW_MS * 1_000);
+    await stage.loop.advance(HEALED_MS / 2);
+  }
 }
 
 /**
@@ -166,11 +179,7 @@ export async function farAndNear(seed: number) {
   const lag = (ms: number): void => {
     for (const to of far) stage.network.lag(machineName(origin), machineName(to), ms * 1_000);
   };
-  // The distance grows slowly, so that it becomes the usual one and nobody is late.
-  for (const part of [0.5, 0.7, 0.85, 1]) {
-    lag(part * SLOW_MS);
-    await stage.loop.advance(HEALED_MS / 2);
-  }
+  await slowDown(stage, origin, far);
   return { stage, data, flag, origin, far, lag };
 }
 
@@ -201,14 +210,12 @@ async function tornRead(seed: number, isAlone: boolean): Promise<string | undefi
     stage.replicasOf(flag).find((index) => index !== origin),
     'a replica of the flag only',
   );
-  for (const to of isAlone ? far : stage.replicasOf(data))
-    stage.network.lag(machineName(reader), machineName(to), 100_000);
-  await stage.loop.advance(HEALED_MS);
+  await slowDown(stage, reader, isAlone ? far : stage.replicasOf(data));
   await stage.ask(reader, 'CONFIG', 'SET', 'request-timeout', '5000');
   // An earlier read at all replicas leaves the marks with which one round can be enough.
   await stage.ask(reader, 'EVAL_RO', "return redis.call('mget', unpack(ARGV))", '0', flag, data);
   const read = stage.begin(reader, 'KV.WITH', isAlone ? 'all' : 'quorum', 'MGET', flag, data);
-  await stage.loop.advance(SLOW_MS);
+  await stage.loop.advance(SLOW_MS / 3);
   for (const key of [flag, data]) await stage.ask(origin, 'SET', key, 'new');
   const values = (await stage.loop.settle(read)) ?? 'no answer';
   return /old.*new|^[^[]/.test(values) ? `MGET of a key and a later one was ${values}` : stage.violations[0];
@@ -243,6 +250,7 @@ export const pipelineSchedules = {
   busyPipelines,
   collidingBatch,
   readBehindBatch,
+  earlyReadBehindBatch,
   listBehindBatch,
   changeBehindBatch,
 };

@@ -16,14 +16,14 @@ export async function overwrittenAfterNewEpoch(seed: number): Promise<string | u
   await stage.ask(origin, 'CONFIG', 'SET', 'cluster-direct-changes', 'no');
   stage.network.cut(machineName(coordinator), machineName(origin));
   const increment = stage.begin(origin, 'INCR', 'k');
-  await stage.loop.advance(20);
-  // The fast path needs all replicas, so the link is mended. Resetting it loses the answer that was held up.
-  stage.network.resetBetween(scene.machine(coordinator).host, scene.machine(origin).host);
-  stage.network.mend(machineName(coordinator), machineName(origin));
+  await stage.loop.advance(2);
+  // The origin would otherwise find its coordinator late, and search before the key is overwritten.
+  scene.machine(origin).pause();
   for (let i = 0; i < 6; i++) {
     await stage.loop.advance(50);
     await stage.ask(writer, 'SET', 'k', '100');
   }
+  scene.machine(origin).resume();
   const reply = await stage.loop.settle(increment);
   return reply === ':1' ? stage.violations[0] : `the increment was answered with ${reply}`;
 }
