@@ -565,7 +565,7 @@ export const mutants = {
     also: { file: 'repl/lease/leaseholder.js', find: 'assert(!isLockedState(before),', replace: 'assert(true,' },
     nodes: 3,
     swarm: { ...together, companies: ['tallies'], thinkMs: 10, runMs: 2_400 },
-    seed: 27,
+    seed: 52,
   },
   opensOnOldRows: {
     why: 'a journal begins on the rows of its writer, whatever the other owners have',
