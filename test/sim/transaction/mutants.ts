@@ -56,7 +56,7 @@ export const transactionMutants = {
     file: 'repl/reads/row-reader.js',
     find: 'isLockedState(outcome.state) && level.takesAnyCopy !== true',
     replace: 'false',
-    seed: 10,
+    seed: 1,
   },
   absentIsAborted: {
     why: 'whoever meets a lock takes an undecided transaction for aborted',
@@ -64,7 +64,7 @@ export const transactionMutants = {
     find: "if (decision === 'undecided')\n            return 'standing';",
     replace:
       "if (decision === 'undecided')\n            return (await this.apply(row, lock, ABORTED, deadlineMs)) ? 'gone' : 'failed';",
-    seed: 3,
+    seed: 26,
   },
   decidesOver: {
     why: 'a decision is written over the one that stands',
@@ -78,14 +78,14 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction.js',
     find: '? await this.decidedBy(lock, deadlineMs) : proposed;',
     replace: "? { kind: 'no-quorum' } : proposed;",
-    seed: 33,
+    seed: 5,
   },
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
     file: 'repl/transactions/transaction.js',
     find: 'await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
     replace: 'void onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
-    seed: 44,
+    seed: 14,
   },
   appliesAnyway: {
     why: 'what was decided is written whether its lock stands or not',
