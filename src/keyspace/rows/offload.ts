@@ -19,6 +19,7 @@
 import { deserialize, serialize } from 'node:v8';
 import { type Log, messageOf, type Thread, type Timer, type Timers, tickEnd } from '../../env/env.ts';
 import { budget, mebibytes, OutOfMemory, OverBudget, work } from '../../util/budget.ts';
+import { copyShared } from '../../util/bytes.ts';
 import { Miss } from './miss.ts';
 
 export interface Job {
@@ -311,7 +312,7 @@ function pack({ task, settings, inputs }: Job, length: number): PackedJob {
   inputs.forEach((input, i) => {
     lengths[i] = input?.length ?? -1;
     if (input === undefined) return;
-    bytes.set(input, at);
+    copyShared(bytes, at, input);
     at += input.length;
   });
   return { task, settings, bytes, lengths, heapLimitBytes: budget.heapLimitBytes };
