@@ -116,6 +116,20 @@ void test('a long text is indexed and summarized, and a long reply is whole', as
   assert.deepEqual(words, [':1', 't', ...Array<string>(5000).fill('filler'), 'needle']);
 });
 
+void test('an aggregation frees the values that later steps replace', async () => {
+  await run(
+    ['FT.CREATE', 'lists', 'PREFIX', '1', 'list', 'SCHEMA', 'n', 'NUMERIC'],
+    ['HSET', 'list', 't', 'abc,'.repeat(100_000)],
+  );
+  const steps = Array.from({ length: 60 }, () => ['APPLY', 'split(@t)', 'AS', 'parts']).flat();
+  const count = ['GROUPBY', '0', 'REDUCE', 'COUNT', '0', 'AS', 'rows', 'TIMEOUT', '0'];
+  assert.deepEqual(await run(['FT.AGGREGATE', 'lists', '*', 'LOAD', '1', '@t', ...steps, ...count]), [
+    ':1',
+    'rows',
+    '1',
+  ]);
+});
+
 void test('a long query is parsed in the thread, with the same matches and errors', async () => {
   const ranges = Array.from({ length: 4000 }, (_, i) => `@n:[${2 * i} ${2 * i}]`).join('|');
   await run(

@@ -147,6 +147,12 @@ void test('reading, sorting and returning rows all pause', () => {
   assert.equal(run(`SORTBY 1 @n MAX ${count}`, numbered(count), { pageRows: count }).pauses, 30);
 });
 
+void test('a long list is made in one tick, and measured in another', () => {
+  const row = { g: 'a,'.repeat(100_000) };
+  assert.equal(run('APPLY split(@g) AS list', [row]).pauses, 1);
+  assert.throws(() => run('APPLY split(@g) AS list', [row], { limitBytes: 2 ** 20 }), /needs more than/);
+});
+
 void test('mistakes are refused before any row is read', () => {
   const errors = [
     ['SORTBY 1 @x', 'Property `x` not loaded nor in schema'],

@@ -25,8 +25,14 @@ export interface CursorOptions {
   readonly maxIdleMs: number | undefined;
 }
 
+export interface ApplyStep {
+  readonly kind: 'apply';
+  readonly name: ByteText;
+  readonly evaluate: Evaluate;
+}
+
 export type Step =
-  | { readonly kind: 'apply'; readonly name: ByteText; readonly evaluate: Evaluate }
+  | ApplyStep
   | { readonly kind: 'filter'; readonly evaluate: Evaluate }
   | GroupStep
   | SortStep

@@ -8,7 +8,7 @@ import type { Flow, StepContext } from './flow.ts';
 import { group } from './group.ts';
 import { SLICE_ROWS } from './limits.ts';
 import { type MemoryBudget, sizeOfRow, sizeOfValue } from './memory-budget.ts';
-import type { LimitStep, SortStep, Step } from './plan.ts';
+import type { ApplyStep, LimitStep, SortStep, Step } from './plan.ts';
 import { RowHeap } from './row-heap.ts';
 import { compareInDirection, isTrue, type ResultRow } from './value.ts';
 import { budget, work } from '../../util/budget.ts';
@@ -19,13 +19,7 @@ const LARGE_VALUE_BYTES = 4096;
 export function runStep(step: Step, input: Flow, context: StepContext): Flow {
   switch (step.kind) {
     case 'apply':
-      return keepRows(input, context, (row) => {
-        const value = budget.within(work.STEP, row.fields, step.evaluate);
-        row.fields.set(step.name, value);
-        // A row that is on its way is not counted, but many steps could make it larger than the heap.
-        if (sizeOfValue(value) > LARGE_VALUE_BYTES) context.memory.check(sizeOfRow(row));
-        return true;
-      });
+      return apply(step, input, context);
     case 'filter':
       return keepRows(input, context, ({ fields }) => isTrue(budget.within(work.STEP, fields, step.evaluate)));
     case 'group':
@@ -44,6 +38,22 @@ export function* keepRows(input: Flow, { pacer }: StepContext, keeps: (row: Resu
     budget.spend(cost.VALUE);
     if (typeof item !== 'string' && pacer.isDue) yield 'pause';
     if (typeof item === 'string' || keeps(item)) yield item;
+  }
+}
+
+function* apply({ name, evaluate }: ApplyStep, input: Flow, { memory, pacer }: StepContext): Flow {
+  for (const item of input) {
+    budget.spend(cost.VALUE);
+    if (typeof item !== 'string') {
+      if (pacer.isDue) yield 'pause';
+      // A variable of this generator would keep the value alive, uncounted, after a later step has replaced it.
+      item.fields.set(name, budget.within(work.STEP, item.fields, evaluate));
+      // Measuring a long list takes about half as long as making it, and neither can yield.
+      if (pacer.isDue) yield 'pause';
+      // A row that is on its way is not counted, but many steps could make it larger than the heap.
+      if (sizeOfValue(item.fields.get(name) ?? null) > LARGE_VALUE_BYTES) memory.check(sizeOfRow(item));
+    }
+    yield item;
   }
 }
 
