@@ -234,3 +234,12 @@ void test('after a cancelled restore and FLUSHALL, two processes restore from a 
   assert.equal(Math.max(...reads.values()), 2, 'each process fetches a table once');
   await assertRestored(0, 3);
 });
+
+void test('a restore by prefix fetches each table once', async () => {
+  assert.equal(await askOne(0, 'DEL', 'hash'), '1');
+  const reads = new Map<string, number>();
+  const bucket = await serveBucket(reads);
+  await restores('s3://backups', '--prefix', 'hash', '--replace').finally(() => bucket.close());
+  assert.equal(Math.max(...reads.values()), 1);
+  await assertRestored(0, 3);
+});

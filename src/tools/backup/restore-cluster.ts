@@ -19,6 +19,7 @@ import { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { FEATURES_VALUE } from '../../engine/manifest/manifest.ts';
 import { ACL_DEFAULT } from '../../keyspace/rows/acl-default.ts';
 import { encodeFeatures } from '../../keyspace/rows/features.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { RESTORED_POLICIES } from '../../repl/topology/topology-join.ts';
 import { dataFiles } from '../tool.ts';
 import { aclDefaultOf, type BackupList, bytesOfList, policiesOf } from './backup-list.ts';
@@ -27,11 +28,22 @@ import type { RowSink } from './merge-rows.ts';
 import { type BackupPlace, TABLES } from './place.ts';
 import { openNewStore, type RestoreParts } from './restore-parts.ts';
 import { RestoredRows } from './restored-rows.ts';
+import { systemValues } from './system-values.ts';
 
 export interface Restored {
   readonly rows: number;
   readonly bytes: number;
+  readonly systemValues: ReadonlyMap<RowName, Uint8Array>;
 }
+
+interface Selection {
+  /** Gets each head key, and says whether its row is restored. */
+  readonly isWanted: (key: Uint8Array) => boolean;
+  /** The rows of the system database whose values the caller needs. */
+  readonly systemRows: readonly RowName[];
+}
+
+const EVERYTHING: Selection = { isWanted: () => true, systemRows: [] };
 
 export class ClusterRestore {
   private readonly parts: RestoreParts;
@@ -47,14 +59,14 @@ export class ClusterRestore {
     this.target = target;
   }
 
-  /** Rejects with an error for the operator; then nothing remains in `target`. `isWanted` gets each head key. */
-  async run(isWanted: (key: Uint8Array) => boolean = () => true): Promise<Restored> {
+  /** Rejects with an error for the operator; then nothing remains in `target`. */
+  async run(selection: Selection = EVERYTHING): Promise<Restored> {
     const { disk } = this.parts;
     disk.makeDirectory(this.data);
     disk.syncDirectory(this.target);
     try {
       const backup = new BackupRows(this.parts, this.place, this.list, this.tables);
-      const restored = await this.merge(backup, isWanted).finally(() => backup.close());
+      const restored = await this.merge(backup, selection).finally(() => backup.close());
       this.moveUp();
       return restored;
     } catch (error) {
@@ -75,8 +87,9 @@ export class ClusterRestore {
     return `${this.incoming}/${TABLES}`;
   }
 
-  private async merge(backup: BackupRows, isWanted: (key: Uint8Array) => boolean): Promise<Restored> {
+  private async merge(backup: BackupRows, { isWanted, systemRows }: Selection): Promise<Restored> {
     const { env, progress } = this.parts;
+    const values = await systemValues(backup, systemRows);
     const state = new KeyspaceState();
     const engine = await openNewStore(this.parts, this.data, state);
     try {
@@ -98,7 +111,7 @@ export class ClusterRestore {
       await engine.setValue(CLOCK_CEILING, utf8(String(backup.newestStamp)));
       const policies = policiesOf(this.list);
       if (policies.length > 0) await engine.setValue(RESTORED_POLICIES, utf8(JSON.stringify(policies)));
-      return { rows: rows.rows, bytes: rows.bytes };
+      return { rows: rows.rows, bytes: rows.bytes, systemValues: values };
     } finally {
       progress.end();
       await engine.close();

@@ -19,7 +19,6 @@ import { concatBytes, equalBytes, latin1 } from '../../util/bytes.ts';
 import { addressIn } from '../address.ts';
 import { counted } from '../tool.ts';
 import { refuseMissingTables } from './backup-list.ts';
-import { BackupRows } from './backup-rows.ts';
 import { firstToAnswer } from './cluster-backup.ts';
 import { temporaryDirectory } from './open-place.ts';
 import { ClusterRestore } from './restore-cluster.ts';
@@ -30,7 +29,6 @@ import {
   failIfKeysLeftOut,
   inBackup,
 } from './run-cluster-backup.ts';
-import { systemValues } from './system-values.ts';
 
 export interface KeyRestoreWords extends ClusterWords {
   readonly source: string;
@@ -64,13 +62,10 @@ export async function restoreKeys(words: KeyRestoreWords, parts: KeyRestoreParts
   try {
     const restored = await inBackup(words.source, words.choice, parts, async ({ place, name, list }) => {
       await refuseMissingTables(place, name, list);
-      if (returnsToIndexes(words)) {
-        const backup = new BackupRows(parts, place, list, directory);
-        const stored = await systemValues(backup, [CATALOG_ROW]).finally(() => backup.close());
-        indexes = indexesOver(latin1(words.prefix), stored.get(CATALOG_ROW));
-      }
       parts.disk.makeDirectory(directory);
-      await new ClusterRestore(parts, place, list, directory).run(isWanted);
+      const systemRows = returnsToIndexes(words) ? [CATALOG_ROW] : [];
+      const { systemValues } = await new ClusterRestore(parts, place, list, directory).run({ isWanted, systemRows });
+      indexes = indexesOver(latin1(words.prefix), systemValues.get(CATALOG_ROW));
     });
     const { written, kept, leftOut } = await sendKeys({ directory, indexes }, first.address, words, parts);
     parts.print(`${counted(written, 'key')} written to ${first.address}`);
