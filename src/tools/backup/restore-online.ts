@@ -19,13 +19,13 @@ import { bytesText } from '../../util/bytes.ts';
 import { counted, printable } from '../tool.ts';
 import { type BackupList, bytesOfList, policiesOf, refuseMissingTables } from './backup-list.ts';
 import { BackupRows } from './backup-rows.ts';
-import { becomesEmpty, majorityHasKeys } from './empty-cluster.ts';
 import type { BackupPlace } from './place.ts';
 import { ReplicaFeeds } from './replica-feeds.ts';
 import type { RestoreParts } from './restore-parts.ts';
 import { isLoading, type NodeStatus, type RestoreTarget } from './restore-target.ts';
 import { slotsText } from './slot-cover.ts';
 import { systemValues } from './system-values.ts';
+import { refuseClusterWithKeys } from './target-readiness.ts';
 
 /** About this much of the backup is loaded between two fsyncs at the nodes, and is loaded again after an interruption. */
 const RANGE_BYTES = 256 << 20;
@@ -113,22 +113,14 @@ export class OnlineRestore {
       if (loading.length > 0 && (absent.length === 0 || isFinishing)) return loading;
       // Only one process begins, because it cancels the restore everywhere if a node refuses.
       if (part.number > 1) {
-        if (loading.length === 0 && majorityHasKeys(nodes)) throw this.notEmpty(nodes);
+        if (loading.length === 0) refuseClusterWithKeys(nodes, name);
         if (!isWaiting) parts.print(`waiting for part 1/${part.count} to begin the restore`);
         isWaiting = true;
         await sleep(parts.env.timers, BEGIN_POLL_MS);
       } else if (loading.length > 0)
         await Promise.all(absent.map(({ connection }) => target.beginAt(connection, name, list)));
-      else if (await becomesEmpty(() => target.statuses(), parts)) await target.begin(name, list);
-      else throw this.notEmpty(nodes);
+      else await target.begin(name, list);
     }
-  }
-
-  private notEmpty(nodes: readonly NodeStatus[]): Error {
-    const { name } = this.options;
-    const isRestored = nodes.some(({ state, backup }) => state === 'restored' && backup === name);
-    const why = isRestored ? `backup ${name} has already been restored completely` : 'the cluster has keys';
-    return new Error(`${why}, and only an empty cluster can be restored into; FLUSHALL would empty it`);
   }
 
   private async load(nodes: readonly NodeStatus[], rows: BackupRows): Promise<void> {

@@ -1,7 +1,7 @@
 /** The cluster that a backup is restored into: its members, and the steps that they all take (KV.RESTORE). */
 
 import { SLOT_COUNT } from '../../schema/slot.ts';
-import { type Clock, messageOf, monotonicMs, sleep } from '../../env/env.ts';
+import { messageOf } from '../../env/env.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Address, addressIn } from '../address.ts';
@@ -10,24 +10,14 @@ import { fieldIn, progressText, statusIn } from '../cluster/rebalance-text.ts';
 import { membersIn } from '../status/node-facts.ts';
 import { type BackupList, clockCeilingOf, policiesOf } from './backup-list.ts';
 import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
+import { type NodeContents, untilReady, type WaitParts, whyNotEmpty } from './target-readiness.ts';
 
-/** How long a cluster may take to become ready: a new one has to place its slots, and leases have to end. */
-export const READY_MS = 120_000;
-export const READY_POLL_MS = 500;
-
-export interface TargetParts extends ConnectionParts {
-  readonly clock: Clock;
-  readonly print: (line: string) => void;
-}
+export type TargetParts = ConnectionParts & WaitParts;
 
 /** A reply to KV.RESTORE STATUS. The arrays have a 1 for each slot that is meant. */
-export interface NodeStatus {
+export interface NodeStatus extends NodeContents {
   readonly connection: NodeConnection;
-  readonly state: string;
-  readonly backup: string;
   readonly ballot: Version;
-  readonly keys: number;
-  readonly slots: Uint8Array;
   readonly loaded: Uint8Array;
   /** The prefixes of the cluster's policies, in Latin-1. Undefined if the node's release cannot restore exactly. */
   readonly policies: readonly string[] | undefined;
@@ -94,15 +84,11 @@ export class RestoreTarget {
 
   /** Makes all nodes begin, or none. It waits for the end of rebalancing, so that each node gets only its own share. */
   async begin(name: string, list: BackupList): Promise<void> {
-    const { clock, timers, print } = this.parts;
-    const deadlineMs = monotonicMs(clock) + READY_MS;
-    for (let isWaiting = false; ; isWaiting = true) {
-      const obstacle = (await this.whyUnbalanced()) ?? (await this.tryToBegin(name, list));
-      if (obstacle === undefined) return;
-      if (monotonicMs(clock) > deadlineMs) throw new Error(`the cluster is not ready: ${obstacle}`);
-      if (!isWaiting) print(`waiting for the cluster: ${obstacle}`);
-      await sleep(timers, READY_POLL_MS);
-    }
+    await untilReady(
+      async () =>
+        whyNotEmpty(await this.statuses(), name) ?? (await this.whyUnbalanced()) ?? this.tryToBegin(name, list),
+      this.parts,
+    );
   }
 
   /** Makes a node begin that an interrupted `begin` has not reached. */
