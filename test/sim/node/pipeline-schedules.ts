@@ -202,20 +202,27 @@ async function lateCommit(seed: number, lateMs: number): Promise<string | undefi
   return replies[0] === '+OK' && looked === '$old' ? 'the data were old after the flag was seen' : stage.violations[0];
 }
 
-/** Two SETs run between the reads of an MGET. With `isAlone`, the MGET runs at a level at which no batch takes it. */
-async function tornRead(seed: number, isAlone: boolean): Promise<string | undefined> {
+/**
+ * Two SETs run between the reads of an MGET. With `isAlone`, the MGET runs at a level at which no batch takes it.
+ * With `isSudden`, the delay begins at once, so that the reader finds the slow replicas late.
+ */
+async function tornRead(seed: number, { isAlone = false, isSudden = false } = {}): Promise<string | undefined> {
   const { stage, data, flag, far, origin, lag } = await farAndNear(seed);
   lag(0);
   const reader = must(
     stage.replicasOf(flag).find((index) => index !== origin),
     'a replica of the flag only',
   );
-  await slowDown(stage, reader, isAlone ? far : stage.replicasOf(data));
+  const slow = isAlone ? far : stage.replicasOf(data);
+  if (isSudden) {
+    for (const to of slow) stage.network.lag(machineName(reader), machineName(to), 100_000);
+    await stage.loop.advance(HEALED_MS);
+  } else await slowDown(stage, reader, slow);
   await stage.ask(reader, 'CONFIG', 'SET', 'request-timeout', '5000');
   // An earlier read at all replicas leaves the marks with which one round can be enough.
   await stage.ask(reader, 'EVAL_RO', "return redis.call('mget', unpack(ARGV))", '0', flag, data);
   const read = stage.begin(reader, 'KV.WITH', isAlone ? 'all' : 'quorum', 'MGET', flag, data);
-  await stage.loop.advance(SLOW_MS / 3);
+  await stage.loop.advance(isSudden ? SLOW_MS : SLOW_MS / 3);
   for (const key of [flag, data]) await stage.ask(origin, 'SET', key, 'new');
   const values = (await stage.loop.settle(read)) ?? 'no answer';
   return /old.*new|^[^[]/.test(values) ? `MGET of a key and a later one was ${values}` : stage.violations[0];
@@ -244,8 +251,10 @@ async function crossedReads(seed: number): Promise<string | undefined> {
 export const pipelineSchedules = {
   readBeforeCommit: (seed: number) => lateCommit(seed, RECONNECTED_MS),
   expiredClaim: (seed: number) => lateCommit(seed, EXPIRED_MS),
-  tornBatchRead: (seed: number) => tornRead(seed, false),
-  tornLoneRead: (seed: number) => tornRead(seed, true),
+  tornBatchRead: (seed: number) => tornRead(seed),
+  tornLoneRead: (seed: number) => tornRead(seed, { isAlone: true }),
+  lateBatchRead: (seed: number) => tornRead(seed, { isSudden: true }),
+  lateLoneRead: (seed: number) => tornRead(seed, { isAlone: true, isSudden: true }),
   crossedReads,
   busyPipelines,
   collidingBatch,

@@ -6,8 +6,9 @@ import { machineName } from './setting.ts';
 /**
  * The answer to an increment is lost just after the topology has changed, and a replica overwrites the key on the fast
  * path before the client's node searches the key's lineage. The search must still find the increment.
+ * With `isReset`, that node is not paused, and its connection to the coordinator is reset.
  */
-export async function overwrittenAfterNewEpoch(seed: number): Promise<string | undefined> {
+export async function overwrittenAfterNewEpoch(seed: number, { isReset = false } = {}): Promise<string | undefined> {
   const scene = await RebalanceScene.open({ seed, nodes: 3, later: 0, keys: 0 });
   const { stage } = scene;
   await scene.steer(0, 'LIMIT', '1mb');
@@ -16,14 +17,20 @@ export async function overwrittenAfterNewEpoch(seed: number): Promise<string | u
   await stage.ask(origin, 'CONFIG', 'SET', 'cluster-direct-changes', 'no');
   stage.network.cut(machineName(coordinator), machineName(origin));
   const increment = stage.begin(origin, 'INCR', 'k');
-  await stage.loop.advance(2);
-  // The origin would otherwise find its coordinator late, and search before the key is overwritten.
-  scene.machine(origin).pause();
+  if (isReset) {
+    await stage.loop.advance(20);
+    stage.network.resetBetween(scene.machine(coordinator).host, scene.machine(origin).host);
+    stage.network.mend(machineName(coordinator), machineName(origin));
+  } else {
+    await stage.loop.advance(2);
+    // The origin would otherwise find its coordinator late, and search before the key is overwritten.
+    scene.machine(origin).pause();
+  }
   for (let i = 0; i < 6; i++) {
     await stage.loop.advance(50);
     await stage.ask(writer, 'SET', 'k', '100');
   }
-  scene.machine(origin).resume();
+  if (!isReset) scene.machine(origin).resume();
   const reply = await stage.loop.settle(increment);
   return reply === ':1' ? stage.violations[0] : `the increment was answered with ${reply}`;
 }

@@ -602,6 +602,7 @@ export const schedules = {
   forgottenOwnPromise,
   journalAmongDirect,
   overwrittenAfterNewEpoch,
+  resetAfterNewEpoch: (seed: number) => overwrittenAfterNewEpoch(seed, { isReset: true }),
   raisedReplicationFactor,
   ...bulkSchedules,
   ...recoverySchedules,
