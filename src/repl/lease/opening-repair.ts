@@ -10,6 +10,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs } from '../../env/env.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
+import { lateOf, tallyOf } from '../register/quorum.ts';
 import type { Span } from '../replica/span.ts';
 import { type LeaseDeps, limitMs } from './lease-deps.ts';
 
@@ -17,9 +18,12 @@ import { type LeaseDeps, limitMs } from './lease-deps.ts';
 export class OpeningRepair implements RowTask {
   readonly elements = 'none';
   readonly looks = true;
+  readonly isFence: boolean;
   readonly done: () => void;
 
-  constructor(done: () => void) {
+  /** With `skipsLate`, a majority is enough, as it is for a repair in the lease's rounds. */
+  constructor(done: () => void, skipsLate: boolean) {
+    this.isFence = skipsLate;
     this.done = done;
   }
 
@@ -42,12 +46,13 @@ export async function rowsToRepair(
 
 /** Resolves when the writes have ended, or have taken too long. Requires: the journal is closed. */
 export function repairRows(deps: LeaseDeps, { home }: Span, rows: ReadonlySet<RowName>): Promise<void> {
-  const { env, coordinator } = deps;
+  const { env, coordinator, view } = deps;
+  const skipsLate = lateOf(view, tallyOf(view.replicas(home))) !== 0;
   const timeoutMs = limitMs(deps, home, 'repairMs');
   const deadlineMs = monotonicMs(env.clock) + timeoutMs;
   const writes = Array.from(
     rows,
-    (row) => new Promise<void>((done) => coordinator.submit(row, new OpeningRepair(done), deadlineMs)),
+    (row) => new Promise<void>((done) => coordinator.submit(row, new OpeningRepair(done, skipsLate), deadlineMs)),
   );
   return new Promise((resolve) => {
     const timer = env.timers.after(timeoutMs, resolve);

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
+import { LAST_REPLICAS_MS } from '../../../src/repl/register/register-limits.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
 import { partsOf, rowOf, transactionsOf } from './inside.ts';
@@ -26,8 +27,8 @@ async function leasesAfter(load: LeaseLoad, transactions: number, nodes: readonl
   return opened;
 }
 
-scenario('a lease opens although no two replicas have the same rows, and reads the newest of each', async (seed) => {
-  const load = await LeaseLoad.open(seed);
+/** Stores 41 in the keys n0 to n2, each at all nodes but the one with its number. */
+async function makeRowsDiffer(load: LeaseLoad): Promise<void> {
   const { stage } = load;
   const nodes = [0, 1, 2];
   await stage.ask(0, 'SET', 'model', '41');
@@ -38,10 +39,34 @@ scenario('a lease opens although no two replicas have the same rows, and reads t
     for (const node of nodes.filter((each) => each !== lacking))
       await stage.loop.settle(new Promise((done) => partsAt(load, node).replica.ask(request, Infinity, done)));
   }
+}
+
+scenario('a lease opens although no two replicas have the same rows, and reads the newest of each', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const nodes = [0, 1, 2];
+  await makeRowsDiffer(load);
   assert.deepEqual(await leasesAfter(load, thresholds.wide, [1]), [1]);
   for (const node of nodes) assert.equal(await stage.ask(1, 'INCR', `n${node}`), ':42');
   assert.equal(stage.openJournals(1), 1);
   await load.finish();
+});
+
+scenario('the repair of differing rows does not wait for a late replica', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await leasesAfter(load, thresholds.wide - 1, [1]);
+  await makeRowsDiffer(load);
+  const { keeper } = partsAt(load, 1);
+  const paused = partsAt(load, 2).keeper.self;
+  must(stage.machines[2], 'a machine').pause();
+  keeper.probe(paused);
+  await stage.until(() => keeper.isLate(paused), 'the paused node is late', 1);
+  const startUs = stage.loop.nowUs;
+  await load.lease(1);
+  const tookMs = (stage.loop.nowUs - startUs) / 1000;
+  assert.ok(tookMs < LAST_REPLICAS_MS, `the lease took ${tookMs} ms`);
+  for (const node of [0, 1, 2]) assert.equal(await stage.ask(1, 'INCR', `n${node}`), ':42');
 });
 
 scenario('a replica that thinks itself late lets a node that finds it prompt have a lease', async (seed) => {
