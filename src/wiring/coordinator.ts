@@ -53,7 +53,7 @@ export const coordinatorModule = defineClusterModule({
       keepHint: (...write) => missed().keepHint(...write),
       giveUp: (target, slot) => missed().giveUp(target, slot),
       hasStandIn: (slot) => forwarder.coordinatorOf(slot) !== keeper.self,
-      watched: needs.feeds.interest.watched,
+      interest: needs.feeds.interest,
     });
     const forwarder = new Forwarder({ ...common, outcomes, mayCoordinate: (slot) => coordinator.mayCoordinate(slot) });
     hooks.provide(COORDINATOR, coordinator);

@@ -37,8 +37,7 @@ export const leasesModule = defineClusterModule({
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
       differences: (member, slots, timeoutMs) => fewDifferences({ env, view: keeper, peers }, member, slots, timeoutMs),
       suspect: (member, slots) => entropy.suspect(member, slots),
-      watched: interest.watched,
-      changed: (row, state) => interest.noteChange(row, state),
+      interest,
     });
     hooks.provide(ROW_LEASES, leases);
     hooks.provide(LEASEHOLDERS, leases);

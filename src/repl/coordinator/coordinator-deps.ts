@@ -22,6 +22,7 @@ import type { Hooks } from '../../util/hooks.ts';
 import type { RowHistory } from '../replica/row-history.ts';
 import type { DelayView } from '../../cluster/cluster-view.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import type { WriteInterest } from '../feeds/row-interest.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView extends DelayView {
@@ -125,8 +126,7 @@ export interface CoordinatorOptions {
    * not yet copied the elements of a large collection in the slot.
    */
   readonly hasStandIn?: (slot: number) => boolean;
-  /** Wraps a write so that clients blocked on its row are notified (feeds/row-interest.ts). */
-  readonly watched?: (row: RowName, task: RowTask) => RowTask;
+  readonly interest?: WriteInterest;
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'random' | 'log'>;
   readonly view: CoordinatorView;
   readonly bus: CoordinatorBus;

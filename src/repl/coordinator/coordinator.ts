@@ -145,7 +145,7 @@ export class Coordinator {
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
   private readonly life = new Lifetime();
-  private readonly watched: CoordinatorOptions['watched'];
+  private readonly interest: CoordinatorOptions['interest'];
   /** Counters for INFO. */
   readonly counts = {
     changes: 0,
@@ -163,7 +163,7 @@ export class Coordinator {
     const { env, view, replica, hlc, edges, hooks = new Hooks() } = options;
     this.leasesHook = hooks.use(ROW_LEASES);
     this.locks = hooks.use(ROW_LOCKS);
-    this.watched = options.watched;
+    this.interest = options.interest;
     this.env = env;
     this.view = view;
     this.asks = new ReplicaAsks(options, (from, asked, answer) => this.answeredChange(from, asked, answer));
@@ -251,6 +251,7 @@ export class Coordinator {
       missed: this.missed,
       edges,
       giveUp,
+      interest: this.interest,
       counts: this.counts,
       takesDirect: options.takesDirect ?? (() => false),
       answerOf: (from, outcome) => this.asks.answerOf(from, outcome),
@@ -389,7 +390,7 @@ export class Coordinator {
    */
   changeDirectly(row: RowName, task: DirectTask, deadlineMs: number, nowMs = this.nowMs(), mayWait = true): boolean {
     if (this.life.isOver || !this.mayBegin(nowMs) || this.leases?.keeps(slotOfRow(row)) === true) return false;
-    if (!this.fastPath.proposeDirect(row, task, this.watched?.(row, task) ?? task, deadlineMs, nowMs)) {
+    if (!this.fastPath.proposeDirect(row, task, this.interest?.watched(row, task) ?? task, deadlineMs, nowMs)) {
       return mayWait && this.changeNext(row, task, deadlineMs);
     }
     this.hasBegun = true;
@@ -460,7 +461,7 @@ export class Coordinator {
     }
     this.hasBegun = true;
     this.counts.changes++;
-    const change = this.watched?.(row, task) ?? task;
+    const change = this.interest?.watched(row, task) ?? task;
     if (this.fastPath.propose(row, change, deadlineMs, nowMs)) {
       this.wakeInTime();
       return;
@@ -551,6 +552,7 @@ export class Coordinator {
           this.count(effect.outcome);
           if (effect.outcome.kind === 'done') this.missed.chosen(effect.outcome.version);
           effect.change.done(effect.outcome);
+          if (effect.chosen) this.interest?.noteChosen(effect.chosen.row, effect.change, effect.chosen.value);
           break;
         case 'pass-on':
           this.life.after(this.env.timers, PASS_ON_MS, () => effect.change.passOn?.());

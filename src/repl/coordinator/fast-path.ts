@@ -48,6 +48,7 @@ import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './replic
 import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
 import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
 import { isPrompt } from '../../cluster/cluster-view.ts';
+import type { WriteInterest } from '../feeds/row-interest.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
 
@@ -88,6 +89,7 @@ export interface FastPathOptions {
   wholeOf(row: RowName): Whole;
   /** Reports that a write has ended on the fast path. */
   onChangeEnded(): void;
+  readonly interest: WriteInterest | undefined;
   nowMs(): number;
 }
 
@@ -452,6 +454,7 @@ export class FastPath implements BatchListener {
     }
     for (const member of route.absent) this.options.missed.repair(member, proposal);
     proposal.change.done({ kind: 'done', reply: undefined, version: ballot });
+    this.options.interest?.noteChosen(row, proposal.change, proposal.value);
     proposal.follower?.();
   }
 

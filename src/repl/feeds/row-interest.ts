@@ -127,6 +127,9 @@ export interface RowInterestDeps {
   heard(row: RowName, type: RowType): void;
 }
 
+/** What a proposer calls so that blocked clients hear of its writes. */
+export type WriteInterest = Pick<RowInterest, 'watched' | 'noteChosen' | 'noteChange'>;
+
 export class RowInterest implements RowListener {
   private readonly deps: RowInterestDeps;
   /** For each row and subscriber, the time at which the subscription expires. */
@@ -218,10 +221,19 @@ export class RowInterest implements RowListener {
    * If `row` has subscribers, wraps the write `task` so that it notifies them after changing the row. Otherwise returns
    * `task` itself.
    */
-  readonly watched = (row: RowName, task: RowTask): RowTask => {
+  watched(row: RowName, task: RowTask): RowTask {
     if (this.wanted.size === 0 || !this.wanted.has(row)) return task;
     return new WatchedTask(task, (type) => this.changed(row, type));
-  };
+  }
+
+  /**
+   * Reports a chosen write, for subscribers that came after `watched` had returned `task`. They may have read the row
+   * before the write arrived there.
+   */
+  noteChosen(row: RowName, task: RowTask, state: Uint8Array | undefined): void {
+    if (!this.isWanted(row) || task instanceof WatchedTask || task.looks === true) return;
+    if (mayWake(undefined, state)) this.changed(row, typeOf(state));
+  }
 
   /**
    * Notifies the subscribers of `row` that it has changed. `state` is its new state, or undefined if it was deleted.

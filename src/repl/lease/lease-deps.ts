@@ -9,7 +9,6 @@ import { monotonicMs, type Env } from '../../env/env.ts';
 import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Coordinator } from '../coordinator/coordinator.ts';
-import type { RowTask } from '../coordinator/row-tasks.ts';
 import type { HashTrees } from '../replica/hash-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Span } from '../replica/span.ts';
@@ -20,6 +19,7 @@ import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
+import type { WriteInterest } from '../feeds/row-interest.ts';
 
 export interface LeaseDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
@@ -42,10 +42,7 @@ export interface LeaseDeps {
   differences(member: MemberId, slots: readonly SlotRange[], timeoutMs: number): Promise<RowName[] | undefined>;
   /** Reports to anti-entropy that the member may lack rows of these slots. */
   suspect(member: MemberId, slots: readonly SlotRange[]): void;
-  /** Wraps a write so that clients that are blocked on the row are notified of the write (feeds/row-interest.ts). */
-  watched(row: RowName, task: RowTask): RowTask;
-  /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */
-  changed(row: RowName, state: Uint8Array | undefined): void;
+  readonly interest: WriteInterest;
 }
 
 /**

@@ -354,8 +354,7 @@ export class Lease {
       wallMs: () => env.clock.wallMs(),
       atTickEnd: (run) => env.timers.atTickEnd(run),
       after: (ms, run) => void env.timers.after(ms, run),
-      watched: (row, task) => deps.watched(row, task),
-      changed: (row, state) => deps.changed(row, state),
+      interest: deps.interest,
     };
   }
 

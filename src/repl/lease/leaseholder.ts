@@ -14,7 +14,7 @@
  * Invariant: a transaction neither reads nor writes a row that another transaction has locked.
  */
 
-import { mayWake } from '../feeds/row-interest.ts';
+import { mayWake, type WriteInterest } from '../feeds/row-interest.ts';
 import { assert, must } from '../../util/assert.ts';
 import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
@@ -100,10 +100,7 @@ export interface LeaseholderDeps extends NoticeDeps {
   submit(row: RowName, task: RowTask, deadlineMs: number): void;
   wallMs(): number;
   atTickEnd(run: () => void): void;
-  /** Wraps a write so that clients that are blocked on the row are notified of the write. */
-  watched(row: RowName, task: RowTask): RowTask;
-  /** Reports a row's new state to the clients that wait for it in a blocking command such as BLPOP. */
-  changed(row: RowName, state: Uint8Array | undefined): void;
+  readonly interest: WriteInterest;
 }
 
 const NO_CHANGES: readonly JournaledChange[] = [];
@@ -160,7 +157,7 @@ export class Leaseholder {
     // The lease counts single-key writes, because a wide lease closes if it gets too many of them. No-op writes
     // (`looks`) are not counted: they come from repair, in bursts that end by themselves.
     if (task.looks !== true) this.deps.core.countWrite();
-    this.changes.push({ row, task: this.deps.watched(row, task), deadlineMs, version: ZERO_VERSION });
+    this.changes.push({ row, task: this.deps.interest.watched(row, task), deadlineMs, version: ZERO_VERSION });
     this.schedule();
   }
 
@@ -470,8 +467,11 @@ export class Leaseholder {
     // `answer` may have just added transactions to `locked`, so retry those too. They ran before this round's
     // single-key writes, which may have released the locks that blocked them.
     if (mayHaveUnlocked) this.retryLocked();
-    for (const { task, version } of round.changes) {
-      answers.push(() => task.done({ kind: 'done', reply: undefined, version }));
+    for (const { row, task, version } of round.changes) {
+      answers.push(() => {
+        task.done({ kind: 'done', reply: undefined, version });
+        this.deps.interest.noteChosen(row, task, round.writes.get(row));
+      });
     }
     this.continueAfter(answers, round);
   }
@@ -568,7 +568,7 @@ export class Leaseholder {
     this.gate.admitWaiting();
     if (!this.startRound() && round !== undefined && round.version.stamp !== 0)
       this.notices.chosen(round.version, round.writes.size);
-    if (round !== undefined) for (const row of round.waking) deps.changed(row, round.writes.get(row));
+    if (round !== undefined) for (const row of round.waking) deps.interest.noteChange(row, round.writes.get(row));
     for (const answer of answers) answer();
     this.setLockTimer();
   }

@@ -61,6 +61,7 @@ import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
   ChangeOutcome,
+  Chosen,
   Held,
   RegisterEffect,
   RegisterEvent,
@@ -557,17 +558,18 @@ export class RegisterCore<V, C, R> {
 
   private succeed(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     const { batch, doubt } = work;
-    const { replies } = attempt.result as Result<V, R>;
+    const { replies, value } = attempt.result as Result<V, R>;
+    const chosen = { row: work.row, version: attempt.ballot, value };
     work.batch = [];
     work.tries = 0;
     work.outbid = 0;
     let first = 0;
     if (doubt !== undefined) {
       work.doubt = undefined;
-      this.replyDone(doubt.changes, doubt.replies ?? replies, 0, attempt.ballot);
+      this.replyDone(doubt.changes, doubt.replies ?? replies, 0, chosen);
       if (doubt.isOut) first = doubt.changes.length;
     }
-    this.replyDone(batch, replies, first, attempt.ballot);
+    this.replyDone(batch, replies, first, chosen);
     if (this.mayCache(attempt)) {
       const { next: ballot, ballot: version, replicas } = attempt;
       this.ballots.put(work.row, { ballot, version, replicas, sinceMs: nowMs });
@@ -576,9 +578,10 @@ export class RegisterCore<V, C, R> {
   }
 
   /** Answers each of `changes` with `done`. `first` is the index in `replies` of the first write's reply. */
-  private replyDone(changes: readonly Waiting<C>[], replies: readonly R[], first: number, version: Version): void {
+  private replyDone(changes: readonly Waiting<C>[], replies: readonly R[], first: number, chosen: Chosen<V>): void {
+    const { version } = chosen;
     for (let i = 0; i < changes.length; i++) {
-      this.reply(changes[i] as Waiting<C>, { kind: 'done', reply: replies[first + i] as R, version });
+      this.reply(changes[i] as Waiting<C>, { kind: 'done', reply: replies[first + i] as R, version }, chosen);
     }
   }
 
@@ -677,8 +680,8 @@ export class RegisterCore<V, C, R> {
     for (const waiting of all) if (waiting.deadlineMs <= nowMs) this.reply(waiting, { kind: 'no-quorum' });
   }
 
-  private reply(waiting: Waiting<C>, outcome: ChangeOutcome<R>): void {
+  private reply(waiting: Waiting<C>, outcome: ChangeOutcome<R>, chosen?: Chosen<V>): void {
     this.release();
-    this.emit({ kind: 'reply', change: waiting.change, outcome });
+    this.emit({ kind: 'reply', change: waiting.change, outcome, chosen });
   }
 }

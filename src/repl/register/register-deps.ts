@@ -46,7 +46,7 @@ export interface RegisterDeps<V, C, R> {
    * no write counts as a no-op.
    */
   looks?(change: C): boolean;
-  /** Whether a no-op write repairs nothing, so that a majority is enough for it. */
+  /** Whether a majority is enough for a no-op write, which otherwise waits a little for all replicas. */
   isFence?(change: C): boolean;
   /** Whether `change` repeats a write whose outcome is unknown. */
   isInDoubt?(change: C): boolean;
@@ -128,7 +128,12 @@ export type RegisterEffect<V, C, R> =
       readonly to: readonly MemberId[];
       readonly request: ReplicaRequest<V>;
     }
-  | { readonly kind: 'reply'; readonly change: C; readonly outcome: ChangeOutcome<R> }
+  | {
+      readonly kind: 'reply';
+      readonly change: C;
+      readonly outcome: ChangeOutcome<R>;
+      readonly chosen?: Chosen<V> | undefined;
+    }
   /** The write had no effect, and the caller should let another replica run it. */
   | { readonly kind: 'pass-on'; readonly change: C }
   /**
@@ -144,4 +149,11 @@ export interface RegisterLimits {
   readonly maxBatch: number;
   readonly maxChanges: number;
   readonly tickMs: number;
+}
+
+/** The state in which a successful proposal has left its row. */
+export interface Chosen<V> {
+  readonly row: RowName;
+  readonly version: Version;
+  readonly value: V | undefined;
 }
