@@ -59,6 +59,8 @@ export class Attempt<V, R> {
   /** A bit mask of the replicas that could not apply a delta and were sent the complete state. */
   needed = 0;
   conflictSeen = false;
+  /** Whether a replica has found the ballot too far ahead of its clock. */
+  aheadSeen = false;
   /** For a PREPARE, the answer with the highest version. */
   best: Held<V> = NEVER_WRITTEN;
 
@@ -133,6 +135,8 @@ export class RowWork<V, C, R> {
   isLoading = false;
   /** The number of consecutive refused attempts. */
   tries = 0;
+  /** Whether the last refused ballot was too high rather than too low. Advancing the clock would then prolong the refusals. */
+  isTooFarAhead = false;
   /** How many ACCEPTs with an unknown outcome have been outbid since the last success. */
   outbid = 0;
 

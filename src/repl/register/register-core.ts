@@ -365,6 +365,7 @@ export class RegisterCore<V, C, R> {
         break;
       case 'unable':
         attempt.unable |= bit;
+        attempt.aheadSeen ||= answer.reason === 'ahead';
         break;
       case 'held':
         return;
@@ -421,7 +422,7 @@ export class RegisterCore<V, C, R> {
   }
 
   private startPrepare(work: RowWork<V, C, R>, replicas: Replicas, local: Held<V> | undefined, nowMs: number): void {
-    if (work.tries > 0 && speaksForSlot(work.row)) this.advanceClock(work.tries);
+    if (work.tries > 0 && !work.isTooFarAhead && speaksForSlot(work.row)) this.advanceClock(work.tries);
     const ballot = this.newBallot();
     if (ballot === undefined) {
       this.backOff(work, nowMs);
@@ -633,6 +634,7 @@ export class RegisterCore<V, C, R> {
   }
 
   private backOffBy(work: RowWork<V, C, R>, nowMs: number, tries: number): void {
+    work.isTooFarAhead = work.attempt?.aheadSeen === true && !work.attempt.conflictSeen;
     this.attempts.end(work);
     work.dueMs = nowMs + backoffMs(tries, this.deps.random(), this.deps.remoteRttMs?.());
   }

@@ -42,7 +42,7 @@ import { memberWithActor } from '../register/actors.ts';
 import { DeferredRequests, MAX_WRITE_DELAY_MS } from './deferred-requests.ts';
 import { DurableAnswers, type DurableGroup } from './durable-answers.ts';
 import { HeldRows } from './held-rows.ts';
-import type { Hlc } from '../../keyspace/versions/hlc.ts';
+import { type Hlc, MAX_AHEAD_MS } from '../../keyspace/versions/hlc.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
@@ -632,6 +632,8 @@ export class Replica {
     for (const { from, end } of slots) {
       for (let slot = from; slot < end; slot++) if (!this.isThere(slot)) return false;
     }
+    // This node's ballots will be above the version, and replicas whose clocks are behind must still accept them.
+    if (version.stamp > this.hlc.newest && this.hlc.ageMs(version.stamp) < -MAX_AHEAD_MS / 2) return false;
     return this.refuseUpTo(slots, version);
   }
 
