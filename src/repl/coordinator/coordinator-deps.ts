@@ -9,7 +9,7 @@ import type { Env } from '../../env/env.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import type { KeepHint } from './missed-writes.ts';
-import type { RowTask } from './row-tasks.ts';
+import type { RowTask, WriteInterest } from './row-tasks.ts';
 import type { DurableGroup } from '../replica/durable-answers.ts';
 import type { DirectBase, OwnProposals, Wanted } from '../replica/own-proposals.ts';
 import type { RowCopies } from '../replica/row-copies.ts';
@@ -22,7 +22,6 @@ import type { Hooks } from '../../util/hooks.ts';
 import type { RowHistory } from '../replica/row-history.ts';
 import type { DelayView } from '../../cluster/cluster-view.ts';
 import type { Peers } from '../../cluster/peers.ts';
-import type { WriteInterest } from '../feeds/row-interest.ts';
 
 /** The part of `ClusterView` that the coordinator uses. */
 export interface CoordinatorView extends DelayView {

@@ -45,10 +45,9 @@ import type { CoordinatorBus, CoordinatorOptions, CoordinatorReplica, Coordinato
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { MissedWrites } from './missed-writes.ts';
 import { type AnsweredChange, type AskedChange, REFUSED, UNSENT } from './replica-asks.ts';
-import { type DirectTask, learnersOf, type RowTask, type Whole } from './row-tasks.ts';
+import { type DirectTask, learnersOf, type RowTask, type Whole, type WriteInterest } from './row-tasks.ts';
 import { NO_ATTEMPT, BatchRoute, Proposal, ProposalBatch, BatchBundle, type BatchListener } from './proposal-batch.ts';
 import { isPrompt } from '../../cluster/cluster-view.ts';
-import type { WriteInterest } from '../feeds/row-interest.ts';
 
 const ACCEPTED = { kind: 'accepted' } as const;
 

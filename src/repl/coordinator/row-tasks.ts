@@ -2,6 +2,7 @@
  * The writes and reads of one row that callers give to the coordinator, and the function that runs a batch of writes.
  */
 
+import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Receipted } from '../lineage/edge-recorder.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
@@ -77,6 +78,13 @@ export interface RowTask extends Receipted {
    * outcome's `version` is the row's new version.
    */
   done(outcome: ChangeOutcome<undefined>): void;
+}
+
+/** What a proposer calls so that blocked clients hear of its writes (feeds/row-interest.ts). */
+export interface WriteInterest {
+  watched(row: RowName, task: RowTask): RowTask;
+  noteChosen(row: RowName, task: RowTask, state: Uint8Array | undefined): void;
+  noteChange(row: RowName, state: Uint8Array | undefined): void;
 }
 
 /** A write that any replica may propose on the fast path (fast-path.ts). */

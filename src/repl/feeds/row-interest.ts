@@ -23,7 +23,7 @@ import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
-import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
+import type { RowTask, Whole, WriteInterest } from '../coordinator/row-tasks.ts';
 import { type Head, isRowType, rowType, type RowType, shownType, traitsOf } from '../../keyspace/rows/head.ts';
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { type RowName, slotOfRow, wireRowName } from '../../keyspace/rows/row-name.ts';
@@ -127,10 +127,7 @@ export interface RowInterestDeps {
   heard(row: RowName, type: RowType): void;
 }
 
-/** What a proposer calls so that blocked clients hear of its writes. */
-export type WriteInterest = Pick<RowInterest, 'watched' | 'noteChosen' | 'noteChange'>;
-
-export class RowInterest implements RowListener {
+export class RowInterest implements RowListener, WriteInterest {
   private readonly deps: RowInterestDeps;
   /** For each row and subscriber, the time at which the subscription expires. */
   private readonly wanted = new Map<RowName, Map<Listener, number>>();

@@ -19,7 +19,7 @@ import { type LeaseMessage, LEASE, LEASE_NEWS } from './lease-message.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import type { Hooks } from '../../util/hooks.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
-import type { WriteInterest } from '../feeds/row-interest.ts';
+import type { WriteInterest } from '../coordinator/row-tasks.ts';
 
 export interface LeaseDeps {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;

@@ -14,11 +14,11 @@
  * Invariant: a transaction neither reads nor writes a row that another transaction has locked.
  */
 
-import { mayWake, type WriteInterest } from '../feeds/row-interest.ts';
+import { mayWake } from '../feeds/row-interest.ts';
 import { assert, must } from '../../util/assert.ts';
 import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import type { NotChosen } from '../coordinator/learner-reply.ts';
-import type { RowTask, Whole } from '../coordinator/row-tasks.ts';
+import type { RowTask, Whole, WriteInterest } from '../coordinator/row-tasks.ts';
 import { runTasks } from '../coordinator/row-tasks.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import type { ProposedRun } from '../lineage/edge-recorder.ts';
