@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
 import { long } from '../../support/long-tests.ts';
-import { startMachine } from '../../support/machine-process.ts';
+import { freePorts, startMachine } from '../../support/machine-process.ts';
 import { scratch } from '../../support/scratch.ts';
 import { startKvorum } from '../../support/server-process.ts';
 import { eventually } from '../../support/until.ts';
@@ -14,8 +14,10 @@ for (const shards of [1, 2]) {
   const name = shards === 1 ? 'a standalone server' : 'a machine with shards';
   void test(`the disk of ${name} is rolled back`, long(shards === 1), async (t) => {
     const [directory, snapshot] = [scratch(), scratch()];
+    // On other ports the shards would change the topology after their start, and a cursor rightly gets TRYAGAIN meanwhile.
+    const port = await freePorts(shards);
     async function inOneRun<T>(work: (client: Client) => Promise<T>): Promise<T> {
-      const options = { directory, flags: ['--request-timeout', '20000'] };
+      const options = { directory, port, flags: ['--request-timeout', '20000'] };
       const server = await (shards === 1 ? startKvorum(options) : startMachine(shards, options));
       try {
         const client = connect(t, server);
