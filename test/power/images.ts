@@ -6,6 +6,7 @@ import { basename, join, relative } from 'node:path';
 import { ROOT } from '../check/steps.ts';
 import { refuse } from '../support/command-line.ts';
 import { scratch } from '../support/scratch.ts';
+import { TIME_PORT } from './time-server.ts';
 
 /** QEMU's own network gives the guest this address. */
 export const GUEST_HOST = '10.0.2.15';
@@ -30,10 +31,7 @@ ip link set lo up
 ip link set eth0 up
 ip addr add ${GUEST_HOST}/24 dev eth0
 ip route add default via 10.0.2.2
-# The kernel reads the emulated clock in whole seconds, but members must agree more closely.
-before=$(hwclock -u)
-while [ "$(hwclock -u)" = "$before" ]; do :; done
-hwclock -u -s
+date -u -s @$(nc 10.0.2.2 ${TIME_PORT})
 chroot /system /node "$@" 2>&1 | cat
 `;
 

@@ -11,6 +11,7 @@ import { RawClient } from '../support/raw-client.ts';
 import { until } from '../support/until.ts';
 import { Guest } from './guest.ts';
 import { buildImages, GUEST_HOST, NO_FSYNC } from './images.ts';
+import { serveTime } from './time-server.ts';
 import { Writes } from './writes.ts';
 import type { Address } from '../support/server-process.ts';
 
@@ -45,13 +46,17 @@ enterNamespaces('qemu', 'busybox');
 execFileSync('ip', ['addr', 'add', `${PEERS_HOST}/32`, 'dev', 'lo']);
 // The guest could not answer a connection that comes from its own address.
 execFileSync('ip', ['route', 'add', 'local', GUEST_HOST, 'dev', 'lo', 'src', PEERS_HOST]);
+serveTime();
 const images = buildImages(values.kernel);
 const random = new Prng(Number(values.seed));
 
 /** Returns the time of the cut. */
 async function cutUnderLoad(guest: Guest, writes: Writes, target: Address = guest): Promise<number> {
   const written = writes.start(target);
-  await until('writes are acknowledged', () => writes.count >= MIN_WRITES);
+  await until(
+    () => `writes are acknowledged (the last error: ${writes.lastError})`,
+    () => writes.count >= MIN_WRITES,
+  );
   await sleep(AT_RISK_MS + random.below(3_000));
   const cutMs = performance.now();
   writes.stop();

@@ -20,6 +20,7 @@ export class Writes {
   private isStopped = false;
   /** The acknowledged writes since the last start. */
   count = 0;
+  lastError = 'none';
 
   /** Resolves after `stop`, or when the connections are lost. */
   async start(address: Address): Promise<void> {
@@ -61,6 +62,7 @@ export class Writes {
       const number = this.acknowledgedMs.push(undefined) - 1;
       const [[a, b], [short, long]] = [keysOf(number), valuesOf(number)];
       const reply = await client.call('MSET', a, short, b, long).catch(() => undefined);
+      if (reply instanceof RespError) this.lastError = reply.message;
       if (reply === undefined || reply instanceof RespError) continue;
       this.acknowledgedMs[number] = performance.now();
       this.count++;
