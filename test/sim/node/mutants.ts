@@ -259,7 +259,7 @@ export const mutants = {
     also: { file: 'routing/several-reads.js', find: 'if (rows.length < 2)', replace: 'if (true)' },
     nodes: 3,
     swarm: { ...alone, companies: ['scripts'] },
-    seed: 5,
+    seed: 101,
   },
   retriesUncertainPops: {
     why: 'a pop for a waiter whose outcome is unknown is made again, and what the first one took is lost',
