@@ -45,10 +45,10 @@ const MAX_FAILURE_MS = 10_000;
 /**
  * The messages that an operation needs in a cluster of any size. A small one needs fewer, because the client's node is
  * often a replica, and reports of progress to the same node are combined. A write has two requests with their answers,
- * and two reports from each replica. Forwarding it adds a request, its answer, and two records of its outcome.
+ * an edge of the lineage beside each request, and two reports from each replica. Forwarding adds a request and its answer.
  */
 const LOADS = [
-  { command: 'SET', isRouted: true, bound: 10 },
+  { command: 'SET', isRouted: true, bound: 12 },
   { command: 'GET', isRouted: true, bound: 2 },
   { command: 'SET', isRouted: false, bound: 14 },
   { command: 'GET', isRouted: false, bound: 4 },
