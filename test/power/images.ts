@@ -1,7 +1,7 @@
 /** Builds what the emulated machine boots from: Debian's kernel, an initial RAM disk with BusyBox, and a disk with Node.js and Kvorum. */
 
 import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, readdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { ROOT } from '../check/steps.ts';
 import { refuse } from '../support/command-line.ts';
@@ -77,7 +77,9 @@ function systemDisk(): string {
   const folder = scratch();
   const copy = (from: string, to = from): void =>
     cpSync(from, join(folder, to), { recursive: true, dereference: true });
-  copy(process.execPath, 'node');
+  // Some builds of Node.js find their libraries relative to the executable, so it keeps its path.
+  copy(process.execPath);
+  symlinkSync(process.execPath, join(folder, 'node'));
   const packages = outputOf('npm', ['ls', '--omit=dev', '--all', '--parseable']).split('\n').slice(1);
   for (const path of ['package.json', 'dist/src', 'dist/bundle', ...packages.map((each) => relative(ROOT, each))])
     copy(ROOT + path, path);
