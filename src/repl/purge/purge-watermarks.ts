@@ -77,6 +77,10 @@ export class PurgeWatermarks {
     return slots.every(({ from, end }) => this.agreed.subarray(from, end).every((each) => each >= floor));
   }
 
+  isUnfinished(slot: number): boolean {
+    return (this.agreed[slot] as number) > (this.inForce[slot] as number);
+  }
+
   /** Records that all rows of these slots at or below the purge watermark `floor` are durable at this node. */
   async agree(slots: readonly SlotRange[], floor: number): Promise<void> {
     raise(this.agreed, slots, floor);

@@ -18,7 +18,8 @@
  *
  * If the last step misses a replica, that replica's Merkle trees differ from those of the other replicas from then on.
  * So each round first reads the watermarks in effect, and raises the watermarks of replicas that lag behind, including
- * new replicas.
+ * new replicas. The driver may have no tombstone left to start such a round for, so a replica that has stored a watermark
+ * without putting it into effect also asks the others itself.
  *
  * An old version could come back in only these ways, and each is prevented:
  * - *A delayed message* is an ACCEPT under an old ballot, which the replica refuses. If the slot has moved meanwhile,
@@ -180,6 +181,8 @@ export interface PurgeOptions {
   readonly weakWrites: { mayPass(floor: number): Promise<boolean> };
   /** Returns the slot's purge watermark at this node: the timestamp at or below which tombstones count as absent. */
   floorOf(slot: number): number;
+  /** Whether this node has agreed to a watermark for the slot that is not yet in effect here. */
+  isUnfinished(slot: number): boolean;
 }
 
 interface Group {
@@ -230,6 +233,11 @@ export class Purge {
    * due.
    */
   async look(atOnce = false): Promise<void> {
+    await this.drive(atOnce);
+    await this.catchUp();
+  }
+
+  private async drive(atOnce: boolean): Promise<void> {
     const { env, view, weakWrites } = this.options;
     const { topology } = view;
     if (topology === undefined) return;
@@ -251,6 +259,22 @@ export class Purge {
         if (this.isOverdue(name, nowMs)) this.purgedMs.set(name, nowMs);
       await this.purge({ members, floor, epoch: topology.epoch }, some);
     }
+  }
+
+  /** Puts into effect at this node the watermarks whose step PURGE has reached only other replicas. */
+  private async catchUp(): Promise<void> {
+    const { view, trees, isUnfinished } = this.options;
+    const { topology } = view;
+    if (topology === undefined || this.job.signal.aborted) return;
+    const groups = new Map<string, Group>();
+    for (const [slot, entry] of topology.slots.entries()) {
+      if (!isUnfinished(slot) || trees.deletedIn(slot) === 0) continue;
+      const { current, incoming } = entry.replicas;
+      if (incoming.length === 0 && current.includes(view.self) && current.every((id) => view.isHealthy(id)))
+        addSlot(groups, current, slot);
+    }
+    const round = { members: [view.self], epoch: topology.epoch };
+    await narrowed([...groups.values()], (group) => this.alignFloors(round, group));
   }
 
   /**
@@ -286,9 +310,7 @@ export class Purge {
       if (!isForced && deleted < DELETED_PART * rowsIn(slot)) continue;
       this.worthSinceMs[slot] = Number.isNaN(sinceMs) ? nowMs : sinceMs;
       if (!isForced && !(nowMs - sinceMs >= this.marginMs)) continue;
-      const group = groups.get(name);
-      if (group === undefined) groups.set(name, { replicas: current, slots: [slot] });
-      else group.slots.push(slot);
+      addSlot(groups, current, slot);
     }
     return groups.values();
   }
@@ -311,7 +333,7 @@ export class Purge {
    * Raises each slot's purge watermark at lagging replicas to the highest watermark that is in effect at any replica.
    * Returns the slots whose watermarks were already equal at all replicas, or none if a replica did not answer.
    */
-  private async alignFloors(round: Round, { replicas, slots }: Group): Promise<number[]> {
+  private async alignFloors(round: Omit<Round, 'floor'>, { replicas, slots }: Group): Promise<number[]> {
     const { epoch } = round;
     const { floorOf, peers, view } = this.options;
     const reported = await Promise.all(
@@ -383,6 +405,13 @@ export class Purge {
     };
     return new Convergence({ env, self: view.self, floor, askTrees, versionAt }).among(replicas, slots);
   }
+}
+
+function addSlot(groups: Map<string, Group>, replicas: readonly MemberId[], slot: number): void {
+  const name = replicas.join();
+  const group = groups.get(name);
+  if (group === undefined) groups.set(name, { replicas, slots: [slot] });
+  else group.slots.push(slot);
 }
 
 /** Reduces each group to the slots that `keep` returns, and drops the groups that have none left. */

@@ -59,6 +59,7 @@ export const purgeModule = defineClusterModule({
       trees,
       weakWrites,
       floorOf,
+      isUnfinished: (slot) => floors.isUnfinished(slot),
       epochOf: (member) => aboutOf(membership.get(view.nameOf(member))?.about ?? '').epoch,
       versionAt: (at, row) => new Promise((told) => versionAt(at, row, told)),
       rowsIn: (slot) => state.counts.ofSlot(slot),

@@ -23,13 +23,14 @@ export function engineOf({ node }: Pick<Machine, 'node'>): Engine {
 export function repairOf(machine: Pick<Machine, 'node'>) {
   const node = must(machine.node, 'it serves');
   const { entropy, builder, know, askTrees, rowsToCopy } = partsOf(node, repairModule);
-  const { purge: rounds, flushes, weakWrites } = partsOf(node, purgeModule);
+  const { purge: rounds, steps, flushes, weakWrites } = partsOf(node, purgeModule);
   return {
     ...must(node.server.repair, 'a node of a cluster'),
     entropy,
     know,
     askTrees,
     purge: rounds,
+    steps,
     flushes,
     weakWrites,
     trees: clusterOf(machine).trees,

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { type PurgeRequest, stepAnswer } from '../../../src/repl/purge/purge.ts';
 import { visitRows } from '../../../src/repl/replica/slot-walk.ts';
 import { must } from '../../../src/util/assert.ts';
 import { lockedState } from '../../../src/keyspace/state/row-state.ts';
@@ -50,6 +51,27 @@ scenario('deleted rows are removed at all replicas, and rows written since stay'
   assert.deepEqual(stage.machines.map(deletedRows), [0, 0, 0]);
   assert.equal(await stage.ask(2, 'GET', 'key0'), '$again');
   await expectGone(stage, KEYS.slice(1));
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('a replica that has missed the last step of a purge removes its tombstones later', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await setAll(stage, KEYS);
+  await deleteAll(stage, 1, KEYS);
+  const { steps } = repairOf(must(stage.machines[2], 'a machine'));
+  const take = steps.take.bind(steps);
+  const refusal = mock.method(steps, 'take', (request: PurgeRequest, epoch: number) =>
+    request.step === 'purge' ? Promise.resolve(stepAnswer.NOT_NOW) : take(request, epoch),
+  );
+  await purge(stage);
+  assert.deepEqual(
+    stage.machines.map((machine) => deletedRows(machine) > 0),
+    [false, false, true],
+  );
+  refusal.mock.restore();
+  await stage.loop.advance(35_000);
+  assert.deepEqual(stage.machines.map(deletedRows), [0, 0, 0]);
+  await expectGone(stage, KEYS);
   assert.deepEqual(stage.violations, []);
 });
 
