@@ -13,9 +13,9 @@ import { Prng } from '../prng.ts';
 import { SimDisk } from '../disk.ts';
 import { differingRows } from './equality.ts';
 import { replicaCountsOf, rowOf } from './inside.ts';
-import { clusterOf, compared, deletedRows, purge, repairOf } from './inside-repair.ts';
+import { built, clusterOf, compared, deletedRows, purge, repairOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
-import { scenario } from './scenario.ts';
+import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `key${i}`);
@@ -54,26 +54,51 @@ scenario('deleted rows are removed at all replicas, and rows written since stay'
   assert.deepEqual(stage.violations, []);
 });
 
-scenario('a replica that has missed the last step of a purge removes its tombstones later', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
+/** Deletes the keys, and purges them at the first three machines except for the one at `lagging`. */
+async function purgeWithout(stage: Stage, lagging: number): Promise<void> {
+  const machines = stage.machines.slice(0, 3);
   await setAll(stage, KEYS);
   await deleteAll(stage, 1, KEYS);
-  const { steps } = repairOf(must(stage.machines[2], 'a machine'));
+  const { steps } = repairOf(must(machines[lagging], 'a machine'));
   const take = steps.take.bind(steps);
   const refusal = mock.method(steps, 'take', (request: PurgeRequest, epoch: number) =>
     request.step === 'purge' ? Promise.resolve(stepAnswer.NOT_NOW) : take(request, epoch),
   );
-  await purge(stage);
+  await purge(stage, machines);
   assert.deepEqual(
-    stage.machines.map((machine) => deletedRows(machine) > 0),
-    [false, false, true],
+    machines.map((machine) => deletedRows(machine) > 0),
+    machines.map((_, index) => index === lagging),
   );
   refusal.mock.restore();
+}
+
+scenario('a replica that has missed the last step of a purge removes its tombstones later', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await purgeWithout(stage, 2);
   await stage.loop.advance(35_000);
   assert.deepEqual(stage.machines.map(deletedRows), [0, 0, 0]);
   await expectGone(stage, KEYS);
   assert.deepEqual(stage.violations, []);
 });
+
+longScenario(
+  'tombstones are removed although their slots move after the last step of a purge has missed a replica',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 3, later: 1, seed });
+    await purgeWithout(stage, seed % 3);
+    const joining = must(stage.machines[3], 'a machine');
+    joining.start();
+    await stage.settled([0, 1, 2, 3], 4);
+    await built(stage);
+    assert.ok(deletedRows(joining) > 0, 'the new replica has copied tombstones');
+    const isPurged = (): boolean => stage.machines.every((machine) => deletedRows(machine) === 0);
+    await stage.reaches(isPurged, { withinMs: 240_000, stepMs: 5_000 });
+    assert.deepEqual(stage.machines.map(deletedRows), [0, 0, 0, 0]);
+    await expectGone(stage, KEYS);
+    assert.deepEqual(stage.violations, []);
+  },
+  3,
+);
 
 scenario('after a purge changes of other rows of the slots are refused by nobody', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
