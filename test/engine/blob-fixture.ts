@@ -9,8 +9,9 @@ import { FEATURES_VALUE, LARGE_STORE } from '../../src/engine/manifest/manifest.
 import { type Batch, type CursorOptions, lookup } from '../../src/engine/store.ts';
 import { type BlobFormat, defaultTableFormat } from '../../src/engine/table/writer.ts';
 import { utf8 } from '../../src/util/bytes.ts';
+import type { DiskImage } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
-import { get, key, machine, paths } from '../tools/tool-fixture.ts';
+import { get, key, type Machine, machine, paths } from '../tools/tool-fixture.ts';
 import { counterOf } from '../support/counters.ts';
 
 export const KEYS = 1_000;
@@ -20,12 +21,17 @@ export const IDLE_MS = 60_000;
 const LIMITS = { tablePart: 0.25, minBytes: 16_384 };
 
 export class BlobStore {
-  readonly on = machine(1);
+  readonly on: Machine;
   readonly model = new Map<number, Buffer>();
   engine!: Engine;
   /** Whether the next read finds its bytes in the page cache. */
   isCached = (): boolean => false;
   private serial = 0;
+
+  /** The disk is empty unless `image` gives its content. */
+  constructor(image?: DiskImage) {
+    this.on = machine(1, image);
+  }
 
   static async empty(compression: BlobFormat['compression'] = 'none'): Promise<BlobStore> {
     const store = new BlobStore();

@@ -9,24 +9,20 @@ import { fuzz } from './damage.ts';
 const KEYS = 12;
 
 for (const compression of ['none', 'lz4'] as const) {
-  /** The simulated disk makes the same files each time. */
-  const closedStore = async (): Promise<BlobStore> => {
-    const store = await BlobStore.empty(compression);
-    await store.putAll(KEYS);
-    assert.equal(store.metric('blob_files'), 1);
-    await store.settle(store.engine.close());
-    return store;
-  };
-
   void test(`files with the compression ${compression}`, async () => {
-    const { on } = await closedStore();
+    const original = await BlobStore.empty(compression);
+    await original.putAll(KEYS);
+    assert.equal(original.metric('blob_files'), 1);
+    await original.settle(original.engine.close());
+    const { on, model } = original;
+    const image = on.sim.image();
+    const expected = Array.from({ length: KEYS }, (_, i) => model.get(i));
     for (const path of paths(on, /\.sst$/)) {
       const sample = on.sim.contentOf(path);
       const parse = async (bytes: Uint8Array): Promise<void> => {
-        const store = await closedStore();
+        const store = new BlobStore(image);
         sample.forEach((byte, at) => byte === bytes[at] || store.on.sim.corrupt(path, at, byte ^ (bytes[at] ?? 0)));
         await store.open(compression);
-        const expected = Array.from({ length: KEYS }, (_, i) => store.model.get(i));
         assert.deepEqual((await store.scan({ isBulk: true })).values, expected);
         for (const [i, value] of expected.entries())
           assert.ok(value?.equals((await get(store.on, store.engine, i)) as Uint8Array));

@@ -7,7 +7,7 @@ import { FileManifest } from '../../src/engine/manifest/file.ts';
 import { Found, lookup } from '../../src/engine/store.ts';
 import { noProgress } from '../../src/tools/progress.ts';
 import { runTool } from '../../src/tools/run-tool.ts';
-import { SimDisk } from '../sim/disk.ts';
+import { type DiskImage, SimDisk } from '../sim/disk.ts';
 import { DIRECTORY, openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop, type Life } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
@@ -23,10 +23,10 @@ export interface Machine {
   life: Life;
 }
 
-export function machine(seed: number): Machine {
+export function machine(seed: number, image?: DiskImage): Machine {
   const loop = new EventLoop();
   const random = new Prng(seed);
-  return { loop, random, sim: new SimDisk({ loop, random: random.split('disk') }), life: loop.life() };
+  return { loop, random, sim: new SimDisk({ loop, random: random.split('disk'), image }), life: loop.life() };
 }
 
 export function open(on: Machine): Promise<Engine> {
