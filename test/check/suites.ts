@@ -1,5 +1,6 @@
 /** The suites of `npm run check` and `npm run suite`. `full` is all of them, so a suite that is added here is never forgotten. */
 
+import { fuzzFiles } from '../fuzz/files.ts';
 import { LONG_TESTS } from '../support/long-tests.ts';
 import type { Program } from '../support/programs.ts';
 import { type Lane, programStep, type Step, testFiles, testStep } from './steps.ts';
@@ -143,7 +144,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'random bytes, JSON paths and queries',
     path: 'test/fuzz/main',
     lane: 'simulated',
-    runs: [''],
+    runs: fuzzFiles().map((file) => `--file ${file}`),
   }),
   'random-commands': program({
     about: 'random commands, beside redis-server',

@@ -1,26 +1,24 @@
 /** `npm run suite -- fuzz [options]`: the tests that draw bytes and streams at random, with many more runs than in `npm test`. */
 
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-
-import { commandLine } from '../support/command-line.ts';
+import { ROOT } from '../check/steps.ts';
+import { commandLine, refuse } from '../support/command-line.ts';
+import { fuzzFiles } from './files.ts';
 
 const HELP = `npm run suite -- fuzz [options]
-  --runs N         of each test (default 20000); fast-check prints the seed of a failure
+  --runs N         of each test (default 20000); a failure prints its seed
+  --file TEXT      only the files whose paths contain the text
 `;
 
-const { values } = commandLine(HELP, { options: { runs: { type: 'string', default: '20000' } } }, ['runs']);
-
-const tests = join(dirname(fileURLToPath(import.meta.url)), '..');
-const files = ['fuzz', 'resp', 'json', 'search'].flatMap((folder) =>
-  readdirSync(join(tests, folder))
-    .filter((name) => name.endsWith('.test.js'))
-    .map((name) => join(tests, folder, name))
-    .filter((file) => /fuzz-options|damage\.js|KVORUM_FUZZ_RUNS/.test(readFileSync(file, 'utf8'))),
+const { values } = commandLine(
+  HELP,
+  { options: { runs: { type: 'string', default: '20000' }, file: { type: 'string', default: '' } } },
+  ['runs'],
 );
-const { status } = spawnSync(process.execPath, ['--test', ...files], {
+
+const files = fuzzFiles().filter((file) => file.includes(values.file));
+if (files.length === 0) refuse(`no file matches ${values.file}`);
+const { status } = spawnSync(process.execPath, ['--test', ...files.map((file) => `${ROOT}dist/${file}.js`)], {
   stdio: 'inherit',
   env: { ...process.env, KVORUM_FUZZ_RUNS: values.runs },
 });
