@@ -50,9 +50,8 @@ function sync(_view: View, _args: Args, { client, server }: ServerContext): Repl
   const wish = wishes.get(client);
   if (wish?.isReplica === true) throw new CommandError(NO_REPLICAS);
   sendFile(server, client, wish?.onlyFunctions === true ? 'functions' : 'everything').catch((error: unknown) => {
-    const reason = messageOf(error);
-    server.env.log.error('failed to send an RDB file', { reason });
-    client.connection.push(new ErrorReply(`ERR ${reason.replaceAll(/\s+/g, ' ')}`));
+    server.saves.logFailure('SYNC', error);
+    client.connection.push(new ErrorReply(`ERR ${messageOf(error).replaceAll(/\s+/g, ' ')}`));
     client.connection.closeAfterReply();
   });
   return NO_REPLY;

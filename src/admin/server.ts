@@ -30,14 +30,14 @@ async function save(_view: View, _args: Args, { server }: ServerContext): Promis
   try {
     await server.saves.takeSave();
   } catch (error) {
-    server.env.log.error('SAVE failed', { reason: String(error) });
+    server.saves.logFailure('SAVE', error);
     throw new CommandError(`ERR the save failed: ${oneLine(error)}`);
   }
   return OK;
 }
 
 function inBackground(server: Server, command: string, work: Promise<void>): void {
-  work.catch((error: unknown) => server.env.log.error(`${command} failed`, { reason: String(error) }));
+  work.catch((error: unknown) => server.saves.logFailure(command, error));
 }
 
 function bgsave(_view: View, args: Args, { server }: ServerContext): Reply {
@@ -46,11 +46,7 @@ function bgsave(_view: View, args: Args, { server }: ServerContext): Reply {
   const isOnlyCheckpoint = args.count === 2 && args.upper(1) === 'CHECKPOINT';
   if (args.count > 2 || (args.count === 2 && !isOnlyCheckpoint && args.upper(1) !== 'SCHEDULE')) throw syntaxError();
   if (server.saves.save.isRunning) throw new CommandError(SAVE_RUNS);
-  const saving = server.saves.takeSave(isOnlyCheckpoint).catch((error: unknown) => {
-    if (!server.saves.isCancelled) throw error;
-    server.env.log.info('BGSAVE was cancelled');
-  });
-  inBackground(server, 'BGSAVE', saving);
+  inBackground(server, 'BGSAVE', server.saves.takeSave(isOnlyCheckpoint));
   return new SimpleString('Background saving started');
 }
 

@@ -19,6 +19,7 @@ const HALF_EXPORT = /^temp-[0-9a-f]{8}\.rdb$/;
 const HALF_COPY = /^export-[0-9a-f]{8}$/;
 
 const PARTIAL = "this node holds only a part of the cluster's keys";
+const STOPPING = 'the server is shutting down';
 
 /** Digits of the node's name in the names of its checkpoints. */
 const OWNER_DIGITS = 8;
@@ -28,6 +29,9 @@ function checkpointDirectory(config: Config): string {
   const given = config.get('checkpoint-dir');
   return resolve(given === '' ? `${config.get('dir')}/checkpoints` : given);
 }
+
+/** The operator has ended the work, by BGSAVE CANCEL or by stopping the server. */
+class Cancelled extends Error {}
 
 /** State of one kind of background work. */
 class Work {
@@ -144,8 +148,10 @@ export class Saves {
     this.cancelling.abort();
   }
 
-  get isCancelled(): boolean {
-    return this.cancelling.signal.aborted;
+  /** Logs why the work of `command` has not completed. Work that the operator has ended is no error. */
+  logFailure(command: string, error: unknown): void {
+    if (error instanceof Cancelled) this.env.log.info(`${command} was cancelled`, { reason: error.message });
+    else this.env.log.error(`${command} failed`, { reason: String(error) });
   }
 
   /** Writes an RDB file of the current data. The caller must delete it. */
@@ -218,7 +224,7 @@ export class Saves {
   }
 
   private async run(work: Work, body: () => Promise<void>): Promise<void> {
-    if (this.stopping.signal.aborted) throw new Error('the server is shutting down');
+    if (this.stopping.signal.aborted) throw new Cancelled(STOPPING);
     if (work === this.save) this.cancelling = new AbortController();
     work.isRunning = true;
     work.startedUs = this.env.clock.monotonicUs();
@@ -228,8 +234,11 @@ export class Saves {
       await running;
       work.isLastGood = true;
     } catch (error) {
-      if (work === this.save && this.isCancelled) this.removeHalfFiles(HALF_EXPORT);
-      else work.isLastGood = false;
+      if (work === this.save && this.cancelling.signal.aborted) {
+        this.removeHalfFiles(HALF_EXPORT);
+        throw new Cancelled(this.stopping.signal.aborted ? STOPPING : 'BGSAVE CANCEL has ended the save');
+      }
+      work.isLastGood = false;
       throw error;
     } finally {
       work.lastSeconds = work.secondsSoFar(this.env.clock.monotonicUs());
