@@ -13,6 +13,8 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 /** Requests in all, in each of the two tests. */
 const RUNS = Number(process.env['KVORUM_FUZZ_RUNS'] ?? 1_200);
 const SEED = Number(process.env['KVORUM_FUZZ_SEED'] ?? Math.floor(Math.random() * 2 ** 31));
+// An error in a node's log fails the file without an assertion that could name the seed.
+console.log(`KVORUM_FUZZ_SEED=${SEED}`);
 
 /** Requests on one connection, which may by then be blocked, subscribed or silent. */
 const RUN_LENGTH = 40;
