@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Cluster, Redis } from 'ioredis';
 import { releasedMain } from '../released/release.ts';
 import { freePort } from '../support/free-port.ts';
+import { expectLogErrorDuring } from '../support/log-errors.ts';
 import { freePorts, shardProcesses } from '../support/machine-process.ts';
 import { kvorum, succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
@@ -108,6 +109,8 @@ test('a shard that was being retired gets its share back', async (context) => {
     await until('the shard is retired', async () => !existsSync(second));
     await writeKeys(port, KEYS);
   });
+  // The copy lacks the shard's last start. The shard may hear that before it hears that it has left, and then restarts.
+  expectLogErrorDuring(context, /its data directory is an older copy/);
   renameSync(copy, second);
   await run(2, async (machine) => {
     await until('the shard is replaced', async () => machine.output.includes('joined a cluster'));

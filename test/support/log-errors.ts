@@ -3,6 +3,8 @@
  * harnesses report here.
  */
 
+import type { TestContext } from 'node:test';
+
 /** The messages that a full, failing or damaged disk explains. */
 export const DISK_ERRORS =
   /failed to (?:store|read|record|retain|write|flush|copy a large)|compaction failed|is damaged|disk error|disk failed|disk is nearly full|SAVE failed/;
@@ -15,6 +17,12 @@ const unexpected = new Set<string>();
 /** Declares errors that this process provokes from now on. A pattern is matched against the message and its fields. */
 export function expectLogErrors(...patterns: readonly RegExp[]): void {
   for (const pattern of patterns) expected.push(pattern);
+}
+
+/** Like `expectLogErrors`, but only until the test ends. */
+export function expectLogErrorDuring(test: Pick<TestContext, 'after'>, pattern: RegExp): void {
+  expected.push(pattern);
+  test.after(() => void expected.splice(expected.indexOf(pattern), 1));
 }
 
 /** Returns false if the error is unexpected. The process then ends with a failure, whatever its tests assert. */
