@@ -188,6 +188,8 @@ export function ownBytes(reply: Reply): Reply {
   if (reply instanceof Uint8Array) return copyOf(reply);
   if (Array.isArray(reply)) return (reply as readonly Reply[]).map(ownBytes);
   if (reply instanceof SetReply) return new SetReply(reply.members.map(ownBytes));
+  if (reply instanceof PushReply) return new PushReply(reply.items.map(ownBytes));
+  if (reply instanceof Replies) return new Replies(reply.replies.map(ownBytes));
   if (reply instanceof MapReply)
     return new MapReply(reply.entries.map(([key, value]) => [ownBytes(key), ownBytes(value)]));
   if (reply instanceof PairsReply) return new PairsReply(reply.pairs.map(([a, b]) => [ownBytes(a), ownBytes(b)]));

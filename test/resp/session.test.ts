@@ -160,7 +160,10 @@ test('what is pushed behind waits for the replies of all that was asked, but not
   for (const [i, words] of ['slow\r\nx\r\n', 'pending\r\nx\r\n', 'slow\r\n'].entries()) [a, b, c][i]?.send(words);
   for (const session of sessions) {
     session.isBlocked = session === [...sessions][2];
-    session.pushBehind(new PushReply(['p']));
+    const lent = Buffer.from('p');
+    session.pushBehind(new PushReply([lent]));
+    // A message points into the read buffer, which the next read overwrites.
+    lent.fill('?');
   }
   await resp.settle();
   const push = '*1\r\n$1\r\np\r\n';
