@@ -1,11 +1,21 @@
 /**
  * Runs the body of a bundle with the bytecode that the build has saved for it (scripts/bundle.js), so that a start need not
- * parse five megabytes. Node.js 20 has no such cache for modules. V8 ignores bytecode of another version.
+ * parse five megabytes. Node.js 20 has no such cache for modules.
+ *
+ * V8 checks only its own version, its flags and the length of the source. Patch releases of Node.js share these, and crash on
+ * each other's bytecode. So the cache file begins with a seal, the SHA-256 of what `sealOf` names, and the bytecode follows.
  */
 
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
+import { crc32c } from '@node-rs/crc32';
+
+const SEAL_BYTES = 32;
+
+/** The start of a binary has the sizes of its segments and its build ID, which is the linker's hash of the other 100 MB. */
+const BINARY_HEAD_BYTES = 64 * 1024;
 
 export interface CachedScript {
   readonly exports: unknown;
@@ -14,9 +24,8 @@ export interface CachedScript {
 
 /** The file holds one function expression, which is called with `imports`. */
 export function runCachedScript(file: URL, imports: readonly unknown[]): CachedScript {
-  const cache = cacheOf(file);
-  const cached = existsSync(cache) ? { cachedData: readFileSync(cache) } : {};
-  const script = new Script(readFileSync(file, 'utf8'), { filename: file.href, ...cached });
+  const source = readFileSync(file);
+  const script = new Script(source.toString(), { filename: file.href, cachedData: savedBytecode(file, source) });
   const body = script.runInThisContext() as (imported: readonly unknown[]) => unknown;
   return {
     exports: body(imports),
@@ -29,11 +38,48 @@ export function runCachedScript(file: URL, imports: readonly unknown[]): CachedS
  * during its first transaction or failover.
  */
 export function saveBytecode(file: URL): void {
+  const source = readFileSync(file);
   setFlagsFromString('--no-lazy');
-  const script = new Script(readFileSync(file, 'utf8'), { filename: file.href });
+  const script = new Script(source.toString(), { filename: file.href });
   // V8 accepts bytecode only under the flags with which it was saved.
   setFlagsFromString('--lazy');
-  writeFileSync(cacheOf(file), script.createCachedData());
+  const bytecode = script.createCachedData();
+  writeFileSync(cacheOf(file), Buffer.concat([sealOf(source, bytecode), bytecode]));
+}
+
+/** Returns the saved bytecode if this binary has made it from this source. */
+function savedBytecode(file: URL, source: Buffer): Buffer | undefined {
+  try {
+    const saved = readFileSync(cacheOf(file));
+    const bytecode = saved.subarray(SEAL_BYTES);
+    return sealOf(source, bytecode).equals(saved.subarray(0, SEAL_BYTES)) ? bytecode : undefined;
+  } catch {
+    // There is no cache, or a sandbox hides the binary. Compiling the source is always right.
+    return undefined;
+  }
+}
+
+function sealOf(source: Buffer, bytecode: Buffer): Buffer {
+  const hash = createHash('sha256');
+  hash.update(JSON.stringify([process.versions, process.config, crc32c(source), crc32c(bytecode)]));
+  for (const path of nodeBinaries()) {
+    const head = Buffer.alloc(BINARY_HEAD_BYTES);
+    const descriptor = openSync(path, 'r');
+    try {
+      readSync(descriptor, head);
+      hash.update(head).update(String(fstatSync(descriptor).size));
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+  return hash.digest();
+}
+
+/** In the packages of Debian and conda-forge, V8 is in a shared library. */
+function nodeBinaries(): string[] {
+  if (process.platform !== 'linux') return [process.execPath];
+  const library = /\/.*\/libnode\.so.*/.exec(readFileSync('/proc/self/maps', 'utf8'));
+  return ['/proc/self/exe', ...(library ?? [])];
 }
 
 function cacheOf(file: URL): URL {
