@@ -28,7 +28,7 @@ export const WATCHED_STREAMS = method({
   name: 'WATCHED_STREAMS',
   number: 45,
   tag: 5,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: "client's node → all",
   purpose: 'name streams whose versions consumer group commands must keep',

@@ -75,23 +75,23 @@ const FIRST_RELEASE = {
   /** Stores search indexes as segments, and answers with tables of their values: search/index/segments/. */
   'search-segments': '53a3ffc2',
   /** Tells the members of its `preserve-downgrade`, and respects theirs: repl/topology/downgrade-holds.ts. */
-  'downgrade-holds': 'next',
+  'downgrade-holds': 'c29f7863',
   /** Answers COUNT_SUMS (repl/replica/client-lists.ts), and bounds the work of a LIST without tombstones. */
-  'count-sums': 'next',
+  'count-sums': 'c29f7863',
   /** Answers QUORUM_READ: repl/coordinator/read-message.ts. */
-  'replica-reads': 'next',
+  'replica-reads': 'c29f7863',
   /** Asks for and grants the renewal of a lease, and answers RETURNED: repl/repair/returning-members.ts. */
-  rejoining: 'next',
+  rejoining: 'c29f7863',
   /** Answers CELLS: repl/transactions/cell-message.ts. */
-  'fetched-cells': 'next',
+  'fetched-cells': 'c29f7863',
   /** Serves batches that only read in the style `share`, and takes a MULTI in a batch: repl/batch/served-read.ts. */
-  'shared-reads': 'next',
+  'shared-reads': 'c29f7863',
   /** The fence of a move does not wait for claims that were made under the move's joint quorum. */
-  'moving-claims': 'next',
+  'moving-claims': 'c29f7863',
   /** Prefers a replica that stays as the coordinator of a moving slot, and lets it take a lease: cluster/staying-replicas.ts. */
-  'moving-leases': 'next',
+  'moving-leases': 'c29f7863',
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
-  hedging: 'next',
+  hedging: 'c29f7863',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

@@ -9,6 +9,6 @@ export const seriesFormat = {
   features: {
     'time-series': '53a3ffc2',
     /** Times from 2^53 on: stored-time.ts. */
-    'wide-timestamps': 'next',
+    'wide-timestamps': 'c29f7863',
   },
 } as const satisfies FamilyFormat;

@@ -17,7 +17,7 @@ export const FOLLOWER_DEFAULTS = method({
   name: 'FOLLOWER_DEFAULTS',
   number: 27,
   tag: 3,
-  since: 'next',
+  since: 'c29f7863',
   route: 'follower → all',
   purpose: 'report the directives that REPLICAOF compares with those of its source',
   timeoutMs: 5_000,

@@ -46,7 +46,7 @@ export const OFFER_TAKEN = method({
   name: 'OFFER_TAKEN',
   number: 45,
   tag: 12,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: 'proposer → replica → silent replica',
   purpose: 'ask whether a replica has taken a direct batch',
@@ -57,7 +57,7 @@ export const OFFER_TAKEN = method({
 export const OFFERS_STORED = notice({
   name: 'OFFERS_STORED',
   number: 181,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: 'replica → the other replica',
   purpose: 'name the direct batches whose writes the following messages may reveal',
@@ -67,7 +67,7 @@ export const OFFERS_STORED = notice({
 export const OFFER_SETTLED = notice({
   name: 'OFFER_SETTLED',
   number: 182,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: 'proposer → replica',
   purpose: 'read from the silent replica of a direct batch again',

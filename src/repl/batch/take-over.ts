@@ -34,7 +34,7 @@ export const TAKE_OVER = method({
   name: 'TAKE_OVER',
   number: 45,
   tag: 6,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: 'replica → all but the proposer',
   purpose: 'abort the batch of a late proposer, unless its COMMIT has reached a member',

@@ -11,7 +11,7 @@ import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 export const QUORUM_READ = method({
   name: 'QUORUM_READ',
   number: 140,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'replica-reads',
   route: "client's node → replica",
   purpose: 'read a key at a quorum while it is being written',

@@ -15,7 +15,7 @@ export const OPEN_REQUESTS = method({
   name: 'OPEN_REQUESTS',
   number: 45,
   tag: 8,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: "transaction's node → client's node",
   purpose: 'ask which forwarded transactions still lack their outcome',

@@ -27,7 +27,7 @@ export const BEFORE_FLUSH = method({
   name: 'BEFORE_FLUSH',
   number: 45,
   tag: 4,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: "client's node → replicas",
   purpose: 'find, and then record, the last write of a key before a flush',

@@ -81,7 +81,7 @@ export const PASS_STAMP = method({
   name: 'PASS_STAMP',
   number: 45,
   tag: 3,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'hedging',
   route: "client's node → replicas",
   purpose: 'advance the clock past the expiry of a forwarded write',

@@ -30,7 +30,7 @@ export const MAX_RETURN_MS = 30_000;
 export const RETURNED = method({
   name: 'RETURNED',
   number: 39,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'rejoining',
   route: 'member → a member that has returned',
   purpose: 'say whether it lacks writes, and ask whether it has caught up',

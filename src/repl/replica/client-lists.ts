@@ -100,7 +100,7 @@ export const COUNT_SUMS = method<SlotsRequest, WithLocks<readonly CountSum[]>>({
   name: 'COUNT_SUMS',
   number: 44,
   tag: 0,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'count-sums',
   route: "client's node → replica",
   purpose: 'count the keys of ranges of slots, and name locked keys',

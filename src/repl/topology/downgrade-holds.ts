@@ -21,7 +21,7 @@ interface Hold {
 export const DOWNGRADE_HOLD = method({
   name: 'DOWNGRADE_HOLD',
   number: 81,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'downgrade-holds',
   route: 'member → all',
   purpose: 'exchange the values of `preserve-downgrade`',

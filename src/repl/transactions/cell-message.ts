@@ -53,7 +53,7 @@ const wireQuestion = wire.struct<CellQuestion>({
 export const CELLS = method({
   name: 'CELLS',
   number: 141,
-  since: 'next',
+  since: 'c29f7863',
   needs: 'fetched-cells',
   route: "transaction's node → replica",
   purpose: 'fetch some elements of a collection that is locked or being read',
