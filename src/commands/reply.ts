@@ -11,8 +11,8 @@
  */
 
 import { copyOf } from '../util/bytes.ts';
-import type { BulksReply } from './collections/bulks-reply.ts';
-import type { StreamedBulk } from './streamed-bulk.ts';
+import { BulksReply } from './collections/bulks-reply.ts';
+import { StreamedBulk } from './streamed-bulk.ts';
 
 export type Reply =
   | Uint8Array
@@ -180,19 +180,43 @@ export const QUEUED = new SimpleString('QUEUED');
 export const NULL_ARRAY = new NullArray();
 export const NO_REPLY = new NoReply();
 
+/** `Array.isArray` that narrows read-only arrays too. */
+export function isArray(reply: Reply): reply is readonly Reply[] {
+  return Array.isArray(reply);
+}
+
 /**
- * A copy of the reply. The bytes in a handler's reply may belong to the engine and are valid only until the tick ends:
- * a reply that has to wait is kept as a copy.
+ * A copy of the reply. Its bytes may belong to the engine or to a read buffer, so a reply that has to wait is kept as a
+ * copy. The type checker refuses a kind of reply that can hold bytes and is missing here.
  */
 export function ownBytes(reply: Reply): Reply {
+  if (typeof reply !== 'object' || reply === null) return reply;
   if (reply instanceof Uint8Array) return copyOf(reply);
-  if (Array.isArray(reply)) return (reply as readonly Reply[]).map(ownBytes);
+  if (reply instanceof SimpleString) return withoutBytes(reply);
+  if (isArray(reply)) return reply.map(ownBytes);
   if (reply instanceof SetReply) return new SetReply(reply.members.map(ownBytes));
   if (reply instanceof PushReply) return new PushReply(reply.items.map(ownBytes));
   if (reply instanceof Replies) return new Replies(reply.replies.map(ownBytes));
-  if (reply instanceof MapReply)
-    return new MapReply(reply.entries.map(([key, value]) => [ownBytes(key), ownBytes(value)]));
-  if (reply instanceof PairsReply) return new PairsReply(reply.pairs.map(([a, b]) => [ownBytes(a), ownBytes(b)]));
-  if (reply instanceof EntriesReply) return new EntriesReply(reply.entries.map(([a, b]) => [ownBytes(a), ownBytes(b)]));
+  if (reply instanceof MapReply) return new MapReply(reply.entries.map(ownPair));
+  if (reply instanceof PairsReply) return new PairsReply(reply.pairs.map(ownPair));
+  if (reply instanceof EntriesReply) return new EntriesReply(reply.entries.map(ownPair));
+  if (reply instanceof RawReply) return reply.isLasting ? reply : new RawReply(copyOf(reply.bytes), true);
+  if (reply instanceof VerbatimReply)
+    return new VerbatimReply(reply.format, reply.text, reply.bytes && copyOf(reply.bytes));
+  // One has copied its strings already, and the other reads from a snapshot.
+  if (reply instanceof BulksReply || reply instanceof StreamedBulk) return reply;
+  return withoutBytes(reply);
+}
+
+function ownPair([first, second]: readonly [Reply, Reply]): [Reply, Reply] {
+  return [ownBytes(first), ownBytes(second)];
+}
+
+/** Accepts only kinds whose fields are all primitive values, which cannot refer to lent memory. */
+function withoutBytes<Kind>(
+  reply: Kind & ([FieldsOf<Kind>] extends [string | number | boolean] ? unknown : never),
+): Kind {
   return reply;
 }
+
+type FieldsOf<Kind> = Kind extends object ? Kind[keyof Kind] : never;

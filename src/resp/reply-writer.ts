@@ -26,6 +26,7 @@ import {
   SimpleString,
   VerbatimReply,
   type Reply,
+  isArray,
 } from '../commands/reply.ts';
 import { doubleText } from '../commands/double-text.ts';
 import { StreamedBulk } from '../commands/streamed-bulk.ts';
@@ -127,11 +128,6 @@ function writeOther(out: Output, reply: OtherReply, protocol: Protocol): void {
   else if (reply instanceof VerbatimReply) writeVerbatim(out, reply, isResp3);
   else if (reply instanceof BigNumberReply) writeBigNumber(out, reply.digits, isResp3);
   else assert(reply instanceof NoReply, 'a reply must be one of the kinds in reply.ts');
-}
-
-/** `Array.isArray` that narrows read-only arrays too. */
-function isArray(reply: OtherReply): reply is readonly Reply[] {
-  return Array.isArray(reply);
 }
 
 /** `prefix`, a safe integer, CR LF. */
