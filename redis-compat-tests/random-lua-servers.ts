@@ -2,6 +2,7 @@
 
 import { startRedis } from '../test/support/redis-process.ts';
 import { type ServerProcess, startKvorum } from '../test/support/server-process.ts';
+import { OVERWRITTEN_LOANS } from '../test/support/overwritten-loans.ts';
 
 export interface LuaServers {
   /** Two of redis-server: where they differ from one another, a program depends on what is no property of Redis. */
@@ -48,7 +49,7 @@ async function keptUp(start: (port?: number) => Promise<ServerProcess>): Promise
 export async function startLuaServers(isSelf = false): Promise<LuaServers> {
   const redis = (port?: number): Promise<ServerProcess> => startRedis({ ...(port && { port }) });
   const kvorum = (port?: number): Promise<ServerProcess> =>
-    startKvorum({ ...(port && { port }), flags: ['--appendfsync', 'no'] });
+    startKvorum({ environment: OVERWRITTEN_LOANS, ...(port && { port }), flags: ['--appendfsync', 'no'] });
   const started = await Promise.allSettled([redis, redis, isSelf ? redis : kvorum].map(keptUp));
   const servers = started.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   const stop = async (): Promise<void> => {

@@ -14,6 +14,7 @@ import { commandLine } from '../test/support/command-line.ts';
 import { RawClient, type Word } from '../test/support/raw-client.ts';
 import { startRedis } from '../test/support/redis-process.ts';
 import { startKvorum } from '../test/support/server-process.ts';
+import { OVERWRITTEN_LOANS } from '../test/support/overwritten-loans.ts';
 
 type Words = readonly Word[];
 
@@ -146,7 +147,9 @@ export async function compareStrings(run: StringRun): Promise<string | undefined
   const flags = `${sizes} --memtable-size 1mb --block-cache-size 1mb --appendfsync no`.split(' ');
   const redis = await startRedis();
   try {
-    const subject = await (nodes === 1 ? startKvorum({ flags }) : startCluster({ nodes, flags }));
+    const subject = await (nodes === 1
+      ? startKvorum({ environment: OVERWRITTEN_LOANS, flags })
+      : startCluster({ environment: OVERWRITTEN_LOANS, nodes, flags }));
     const ports = [redis, ...('nodes' in subject ? subject.nodes : [subject])].map(({ port }) => port);
     try {
       const [oracle, ...clients] = await Promise.all(ports.map((port) => RawClient.connect({ port, bulk: 'buffer' })));

@@ -15,6 +15,7 @@ import { TestConnection } from './harness/connection.ts';
 import { leafBytes, show, type Tree } from './harness/tree.ts';
 import { drawCommands, fixedCommands } from './redis8-commands.ts';
 import { drawArrayCommands, fixedArrayCommands } from './redis8-arrays.ts';
+import { OVERWRITTEN_LOANS } from '../test/support/overwritten-loans.ts';
 
 export interface Run {
   readonly seed: number;
@@ -186,7 +187,10 @@ async function compareSeeds(oracle: number, nodes: number, first: number, seeds:
 
 export async function startSubject(nodes: number): Promise<{ ports: number[]; stop(): Promise<unknown> }> {
   const flags = ['--appendfsync', 'no'];
-  const started = nodes === 1 ? await startKvorum({ flags }) : await startCluster({ nodes, flags });
+  const started =
+    nodes === 1
+      ? await startKvorum({ environment: OVERWRITTEN_LOANS, flags })
+      : await startCluster({ environment: OVERWRITTEN_LOANS, nodes, flags });
   const ports = 'nodes' in started ? started.nodes.map(({ port }) => port) : [started.port];
   return { ports, stop: () => started.stop() };
 }

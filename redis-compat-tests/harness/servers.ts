@@ -5,6 +5,7 @@ import { startRedis } from '../../test/support/redis-process.ts';
 import { startKvorum } from '../../test/support/server-process.ts';
 import { TestConnection } from './connection.ts';
 import type { Ports } from './run-case.ts';
+import { OVERWRITTEN_LOANS } from '../../test/support/overwritten-loans.ts';
 
 const DEBUG = ['--enable-debug-command', 'yes'];
 
@@ -33,11 +34,13 @@ export async function startServers(kind: 'self' | number): Promise<Servers> {
     if (kind === 'self' || kind === 1) {
       // Kvorum writes its RDB file in a process that takes longer to start than all of a save in Redis.
       const quick = [...flags, '--save-rdb', 'no'];
-      const subject = await (kind === 'self' ? startRedis({ flags }) : startKvorum({ flags: quick }));
+      const subject = await (kind === 'self'
+        ? startRedis({ flags })
+        : startKvorum({ environment: OVERWRITTEN_LOANS, flags: quick }));
       started.push(subject);
       subjects = [subject.port];
     } else {
-      const nodes = await startCluster({ nodes: kind, flags });
+      const nodes = await startCluster({ environment: OVERWRITTEN_LOANS, nodes: kind, flags });
       started.push(nodes);
       subjects = nodes.nodes.map((node) => node.port);
     }

@@ -25,6 +25,7 @@ import {
   type Judgement,
   type Refused,
 } from './hello.ts';
+import { endLoan } from '../util/loans.ts';
 
 /** The object that manages the connections: bus-meeting.ts. */
 export interface ConnectionHost {
@@ -122,9 +123,10 @@ export class BusConnection implements ConnectionEvents {
     if (this.isClosed) return false;
     counters.framesOut++;
     counters.bytesOut += frame.length;
-    if (this.socket.write(frame)) return false;
-    writer.give();
-    return true;
+    const isTaken = this.socket.write(frame);
+    if (isTaken) endLoan(frame);
+    else writer.give();
+    return !isTaken;
   }
 
   /** Leaves further input to the operating system until `resume`. */

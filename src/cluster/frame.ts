@@ -26,6 +26,7 @@ import { assert } from '../util/assert.ts';
 import { compareRanges, EMPTY, equalBytes, Viewer } from '../util/bytes.ts';
 import { readU32, readU64, writeU32, writeU64 } from '../util/big-endian.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
+import { endLoan } from '../util/loans.ts';
 
 const MAGIC_0 = 0x4b;
 const MAGIC_1 = 0x76;
@@ -376,6 +377,7 @@ function readFrame(bytes: Uint8Array, start: number, end: number, take: (message
     take(
       new ReceivedMessage({ type, priority: level, method, requestId, timeLeftMs, epoch }, bytes, payloadStart, next),
     );
+    endLoan(bytes, payloadStart, next);
     at = next;
   }
 }

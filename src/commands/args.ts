@@ -1,4 +1,5 @@
 import { type Bytes, Copier, EMPTY, latin1, textOf, Viewer } from '../util/bytes.ts';
+import { endLoan, loans } from '../util/loans.ts';
 
 const viewer = new Viewer();
 const copier = new Copier();
@@ -30,7 +31,7 @@ function newOffsets(capacity: number): Offsets {
  * The arguments of one command: ranges of one buffer, so that reading a request allocates nothing. Argument 0 is the
  * command's name.
  *
- * The buffer belongs to the connection until the command has been answered; code that needs the arguments longer
+ * The buffer belongs to the connection again once the handler returns; code that needs the arguments longer
  * (MULTI, a command that waits) keeps a `copy()`.
  */
 export class Args {
@@ -112,6 +113,11 @@ export class Args {
   /** Promises that the buffer will never be written again. `copy` then shares it. */
   freeze(): void {
     frozen.add(this.bytes);
+  }
+
+  /** Declares that the connection takes its buffer back. */
+  endLoan(): void {
+    if (loans.areOverwritten && !frozen.has(this.bytes)) endLoan(this.bytes, this.starts[0], this.ends[this.count - 1]);
   }
 
   /** An immutable copy of the arguments. */

@@ -35,8 +35,6 @@ export type EngineOptions = {
   /** Filters and indexes of tables in memory. */
   readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
-  /** For tests: overwrites the memory of dropped blocks, so that a reader who still uses it is found out. */
-  readonly scrubBlocks?: boolean;
   /** Free space on the disk below which writes are refused; it is reserved for flush and compaction. */
   readonly diskReserveBytes: number;
   /** A memtable with more than this is written out on close, so that the next open has little to replay. */

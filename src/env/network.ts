@@ -34,6 +34,7 @@ import {
 import { makeWayForSocket } from './socket-file.ts';
 import { checkedContextOf, connectTls, createTlsServer, describeCertificate } from './tls.ts';
 import { NO_DESCRIPTORS, takesKeptDescriptor } from './accept-guard.ts';
+import { endLoan } from '../util/loans.ts';
 
 /** Bytes per read: enough for a deep pipeline, small enough for the processor's cache. */
 const READ_BUFFER_SIZE_BYTES = 64 * 1024;
@@ -107,13 +108,11 @@ class NodeConnection implements Connection {
   }
 
   received(bytes: Uint8Array, end: number): void {
-    if (end < READ_BUFFER_SIZE_BYTES) {
-      this.#events?.onData(bytes, end);
-      return;
-    }
-    const startMs = performance.now();
+    const isFull = end >= READ_BUFFER_SIZE_BYTES;
+    const startMs = isFull ? performance.now() : 0;
     this.#events?.onData(bytes, end);
-    if (performance.now() - startMs > LONG_READ_MS) this.#rest();
+    endLoan(bytes, 0, end);
+    if (isFull && performance.now() - startMs > LONG_READ_MS) this.#rest();
   }
 
   /** There may be more to read, and libuv would continue with it in the same tick. */

@@ -10,6 +10,7 @@
 
 import { Crc64 } from './crc64.ts';
 import { RdbReader } from './reader.ts';
+import { endLoan } from '../util/loans.ts';
 
 const FIRST_BYTES = 4 * 2 ** 20;
 
@@ -51,6 +52,7 @@ export class FileWindow {
       bytes = new Uint8Array(Math.min(2 * bytes.length, MAX_BYTES));
       bytes.set(from.bytes);
     } else if (from.at > 0) bytes.copyWithin(0, from.at, from.end);
+    endLoan(bytes, held, from.end);
     this.start += from.at;
     this.summed = 0;
     from.reset(bytes, 0, held);

@@ -7,6 +7,7 @@
 
 import { must } from '../util/assert.ts';
 import { POOL_LARGEST_BYTES, POOL_MAX_BYTES, POOL_SMALLEST_BYTES } from './limits.ts';
+import { endLoan } from '../util/loans.ts';
 
 const SMALLEST_SHIFT = Math.log2(POOL_SMALLEST_BYTES);
 
@@ -36,6 +37,7 @@ export class BufferPool {
   give(buffer: Buffer): void {
     const size = buffer.length;
     if (size < POOL_SMALLEST_BYTES || size > POOL_LARGEST_BYTES || (size & (size - 1)) !== 0) return;
+    endLoan(buffer);
     if (this.heldBytes + size > this.maxBytes) return;
     this.heldBytes += size;
     must(this.free[placeOf(size)], "the buffer must have one of the pool's sizes").push(buffer);

@@ -443,6 +443,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     else if (reply instanceof AfterPending) this.defer(args);
     else this.answer(reply);
     if (this.behind.length > 0) this.sendBehind();
+    if (args === this.parser.args) args.endLoan();
   }
 
   /** Without this, a pipeline of commands that miss the cache would read from the disk one key after another. */

@@ -7,6 +7,7 @@ import { assert } from './assert.ts';
 import { type Bytes, copyInto, pooledBytes, textOf, utf8, writeLatin1 } from './bytes.ts';
 import { recurringText } from './recurring-text.ts';
 import { readU16, readU32, writeU16, writeU32, readU64 } from './big-endian.ts';
+import { endLoan } from './loans.ts';
 
 /** The bytes do not follow their format: they are corrupt, or their sender speaks another protocol. */
 export class DamagedError extends Error {
@@ -37,15 +38,16 @@ export class ByteWriter {
 
   /** Starts over in the same buffer, unless that has become unusually large. */
   clear(): this {
+    this.rewind();
     if (this.bytes.length > MAX_KEPT_BYTES) {
       this.bytes = pooledBytes(FIRST_BYTES);
     }
-    this.end = 0;
     return this;
   }
 
   /** Starts over in the same buffer, however large it is. */
   rewind(): this {
+    endLoan(this.bytes, 0, this.end);
     this.end = 0;
     return this;
   }

@@ -13,6 +13,9 @@ import type { DiskImage } from '../sim/disk.ts';
 import { openSimEngine } from '../sim/engine-open.ts';
 import { get, key, type Machine, machine, paths } from '../tools/tool-fixture.ts';
 import { counterOf } from '../support/counters.ts';
+import { overwriteLoans } from '../support/overwritten-loans.ts';
+
+overwriteLoans();
 
 export const KEYS = 1_000;
 export const VALUE_BYTES = 1_000;
@@ -53,7 +56,6 @@ export class BlobStore {
       memtableBytes: 65_536,
       diskReserveBytes: 0,
       blockCacheBytes: 1 << 20,
-      scrubBlocks: true,
       format: { ...defaultTableFormat, blobs: { minValueBytes: 512, compression } },
       picker: { ...defaultPickerOptions, level1Bytes: 262_144, tableBytes: 8_192 },
       reclaim: { intervalMs: 1_000, busyBytes: 4_096, quiet: LIMITS, busy: { ...LIMITS, tablePart: 0.5 } },

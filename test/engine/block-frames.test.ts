@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { BlockFrames, MAX_FRAME_BYTES, type Frame } from '../../src/engine/table/block-frames.ts';
+import { overwriteLoans } from '../support/overwritten-loans.ts';
+
+overwriteLoans();
 
 const LIMIT = 1 << 20;
 
@@ -49,8 +52,8 @@ test('what is too long, or beyond the limit, gets none', () => {
   assert.ok(frames.take(8100) === undefined && frames.take(8300) !== undefined, 'free frames are of one size');
 });
 
-test('scrubbed memory does not look like what was in it', () => {
-  const frames = new BlockFrames(LIMIT, true);
+test('a frame that is given back is overwritten in tests', () => {
+  const frames = new BlockFrames(LIMIT);
   const frame = frames.take(1000) as Frame;
   const { bytes } = frame;
   bytes.fill(1);

@@ -15,6 +15,9 @@ import { openSimEngine } from '../sim/engine-open.ts';
 import { EventLoop } from '../sim/event-loop.ts';
 import { Prng } from '../sim/prng.ts';
 import { counterOf } from '../support/counters.ts';
+import { overwriteLoans } from '../support/overwritten-loans.ts';
+
+overwriteLoans();
 
 const SEEDS = Number(process.env['KVORUM_SIM_SEEDS'] ?? 12);
 
@@ -37,7 +40,7 @@ class Subject {
   readonly #options: Partial<EngineOptions>;
 
   constructor(options: Partial<EngineOptions> = {}) {
-    this.#options = { memtableBytes: 1 << 20, scrubBlocks: true, ...options };
+    this.#options = { memtableBytes: 1 << 20, ...options };
   }
 
   async open(): Promise<this> {

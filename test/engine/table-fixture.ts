@@ -9,6 +9,9 @@ import { defaultTableFormat, TableWriter, type KeyPrefix, type TableFormat } fro
 import { lookup, type Lookup } from '../../src/engine/store.ts';
 import { TableCache } from '../../src/engine/table/cache.ts';
 import type { MemoryDisk } from '../support/memory-disk.ts';
+import { overwriteLoans } from '../support/overwritten-loans.ts';
+
+overwriteLoans();
 
 export interface TestRecord {
   readonly key: Uint8Array;
@@ -95,7 +98,6 @@ export function openCache(disk: MemoryDisk, budgets?: CacheBudgets): TestCache {
     directory,
     timers: turns,
     blockCacheBytes: budgets?.blocks ?? 1 << 20,
-    scrubBlocks: true,
     indexCacheBytes: budgets?.tails ?? 1 << 20,
     maxOpenFiles: budgets?.files ?? 16,
     prefix: budgets?.prefix,

@@ -81,7 +81,6 @@ function drawOptions(random: Prng): Partial<EngineOptions> {
     memtableBytes,
     minIngestBytes: 1,
     blockCacheBytes: random.pick([200, 4096]) * 1024,
-    scrubBlocks: true,
     indexCacheBytes: random.pick([8, 4096]) * 1024,
     maxOpenFiles: random.pick([2, 500]),
     diskReserveBytes: random.pick([0, memtableBytes, 3 * memtableBytes]),

@@ -8,6 +8,7 @@
  */
 
 import type { Clock, Timer, Timers } from '../../src/env/env.ts';
+import { overwriteLoans } from '../support/overwritten-loans.ts';
 
 /** A run that has not ended after so many events hangs in a loop of its own. */
 const MAX_EVENTS = 5_000_000;
@@ -95,6 +96,7 @@ export class EventLoop {
 
   constructor(maxEvents = MAX_EVENTS) {
     this.#maxEvents = maxEvents;
+    overwriteLoans();
   }
 
   get nowUs(): number {

@@ -84,7 +84,6 @@ export type TreeOptions = PacingLimits & {
   readonly blockCacheBytes: number;
   readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
-  readonly scrubBlocks?: boolean;
   readonly prefix: KeyPrefix | undefined;
   /** Sequences that live snapshots and cursors use, ascending. */
   readonly pinned: () => readonly number[];

@@ -9,6 +9,7 @@ import { EngineError } from '../engine-error.ts';
 import { kind, KIND_SHIFT, MAX_BATCH_BYTES, MAX_KEY_BYTES, RECORD_HEADER_BYTES, recordBytes } from './record.ts';
 import type { Kind } from './record.ts';
 import type { Batch } from '../store.ts';
+import { endLoan } from '../../util/loans.ts';
 
 const FIRST_CAPACITY_BYTES = 512;
 
@@ -68,6 +69,7 @@ export class WriteBatch implements Batch {
   }
 
   clear(): void {
+    endLoan(this.bytes, 0, this.byteLength);
     this.count = 0;
     this.byteLength = 0;
     this.replacingCount = 0;

@@ -167,11 +167,10 @@ export class BlockCache {
   keptBytes = 0;
   readonly #atTurnEnd = (): void => this.#turnEnd();
 
-  /** `scrub`: for tests; see `BlockFrames`. */
-  constructor(budgetBytes: number, timers: Pick<Timers, 'atTickEnd'>, scrub = false) {
+  constructor(budgetBytes: number, timers: Pick<Timers, 'atTickEnd'>) {
     this.budgetBytes = budgetBytes;
     this.#timers = timers;
-    this.#frames = new BlockFrames(framesLimit(budgetBytes), scrub);
+    this.#frames = new BlockFrames(framesLimit(budgetBytes));
   }
 
   /** The excess is evicted within a few ticks, unless it is pinned. */

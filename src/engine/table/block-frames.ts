@@ -11,6 +11,7 @@
  */
 
 import { assert } from '../../util/assert.ts';
+import { endLoan, loans } from '../../util/loans.ts';
 
 /** Frames come in multiples of this, so that on average half of it is wasted. */
 const STEP_BYTES = 512;
@@ -28,9 +29,6 @@ const NOTHING = new Uint8Array(0);
 
 /** Stands for the view of a frame that is still taken. */
 const FORGOTTEN = new Uint8Array(0);
-
-/** Overwrites what is given back; no block begins or ends like this. */
-const SCRUBBED = 0xdd;
 
 export class Frame {
   /** Exactly as long as requested; its initial content is arbitrary. */
@@ -70,12 +68,9 @@ export class BlockFrames {
   takenBytes = 0;
   /** By size: slabs with free frames; the last one is taken from. */
   readonly #open: Slab[][] = Array.from({ length: MAX_FRAME_BYTES / STEP_BYTES }, () => []);
-  readonly #scrub: boolean;
 
-  /** `scrub`: overwrites frames that are given back, so that a reader who still uses one is found out. */
-  constructor(limitBytes: number, scrub = false) {
+  constructor(limitBytes: number) {
     this.limitBytes = limitBytes;
-    this.#scrub = scrub;
   }
 
   /** A frame of this length. Returns undefined if it is too long, or no memory is left. */
@@ -101,7 +96,7 @@ export class BlockFrames {
   give(frame: Frame): void {
     const { slab } = frame;
     assert(frame.bytes !== NOTHING, 'a block frame must be released only once');
-    if (this.#scrub) new Uint8Array(slab.buffer, frame.start, slab.frameBytes).fill(SCRUBBED);
+    if (loans.areOverwritten) endLoan(new Uint8Array(slab.buffer, frame.start, slab.frameBytes));
     frame.bytes = NOTHING;
     slab.free.push(frame);
     this.takenBytes -= slab.frameBytes;

@@ -31,8 +31,6 @@ export interface TableCacheOptions {
   readonly blockCacheBytes: number;
   readonly indexCacheBytes: number;
   readonly maxOpenFiles: number;
-  /** For tests: overwrites the memory of evicted blocks, to catch readers that still use them. */
-  readonly scrubBlocks?: boolean;
   /** The prefixes that filters of new tables hold. */
   readonly prefix?: KeyPrefix | undefined;
   /** Called once for each table found to be damaged. */
@@ -93,8 +91,8 @@ export class TableCache {
 
   constructor(options: TableCacheOptions) {
     this.#options = options;
-    this.blocks = new BlockCache(options.blockCacheBytes, options.timers, options.scrubBlocks);
-    this.indexes = new BlockCache(options.indexCacheBytes, options.timers, options.scrubBlocks);
+    this.blocks = new BlockCache(options.blockCacheBytes, options.timers);
+    this.indexes = new BlockCache(options.indexCacheBytes, options.timers);
     this.#files = new OpenFiles(options.disk, options.directory, options.maxOpenFiles);
   }
 

@@ -25,6 +25,7 @@ import {
 } from './format.ts';
 import { parseTail, type TableTail } from './tail.ts';
 import { ReferenceTotals } from '../blob/reference.ts';
+import { endLoan } from '../../util/loans.ts';
 
 /** Bytes read at a time; a larger block is read on its own. */
 const READ_BYTES = 256 * 1024;
@@ -124,6 +125,7 @@ export class TableScan {
 
   close(): void {
     this.#file.close();
+    endLoan(this.#chunk);
     if (this.#memory.length === READ_BYTES && spareChunks.length < MAX_SPARE_CHUNKS) spareChunks.push(this.#memory);
     this.#memory = EMPTY;
     this.#chunk = EMPTY;

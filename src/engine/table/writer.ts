@@ -59,6 +59,7 @@ import {
   type TableMeta,
 } from './format.ts';
 import { ReferenceTotals } from '../blob/reference.ts';
+import { endLoan } from '../../util/loans.ts';
 
 /**
  * A data block is closed at this payload, as in LevelDB and RocksDB. 20,000 hot keys of 100 bytes among 3 million
@@ -264,6 +265,7 @@ export class TableWriter {
   /** Returns the buffers for reuse. May be called again. */
   #giveBack(): void {
     if (this.#hashes === NO_HASHES) return;
+    endLoan(this.#buffer);
     if (this.#buffer.length === BUFFER_BYTES && spareBuffers.length < MAX_SPARES) spareBuffers.push(this.#buffer);
     if (this.#hashes.length <= KEPT_HASHES && spareHashes.length < MAX_SPARES) spareHashes.push(this.#hashes);
     this.#buffer = EMPTY;

@@ -21,6 +21,7 @@ import type { Chained } from '../register/row-table.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { AskedChange } from './replica-asks.ts';
 import type { DirectTask, RowTask } from './row-tasks.ts';
+import { endLoan } from '../../util/loans.ts';
 
 /** The longest ACCEPT in a batch. A batch counts as full when one more ACCEPT of this size would not fit. */
 const MAX_REQUEST_BYTES = MAX_DIRECT_BYTES + 1_024;
@@ -206,7 +207,10 @@ export class ProposalBatch implements DurableGroup {
    * that buffer.
    */
   close(): void {
-    if (this.isOpen) this.bytes = this.end === 0 ? EMPTY : pooledCopy(this.bytes, 0, this.end);
+    if (!this.isOpen) return;
+    const shared = this.bytes;
+    this.bytes = this.end === 0 ? EMPTY : pooledCopy(shared, 0, this.end);
+    endLoan(shared, 0, this.end);
     this.isOpen = false;
   }
 }

@@ -43,11 +43,11 @@ export class PartBuffers {
   private readonly spare: ByteWriter[] = [];
 
   take(): ByteWriter {
-    return this.spare.pop()?.rewind() ?? new ByteWriter(BUFFER_BYTES);
+    return this.spare.pop() ?? new ByteWriter(BUFFER_BYTES);
   }
 
   giveBack(part: ByteWriter): void {
-    if (part.length <= BUFFER_BYTES) this.spare.push(part);
+    if (part.length <= BUFFER_BYTES) this.spare.push(part.rewind());
   }
 }
 

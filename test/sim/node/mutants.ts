@@ -78,6 +78,16 @@ export const mutants = {
     swarm: { ...crashing, ...busy },
     seed: 1,
   },
+  keepsLentMessage: {
+    why: 'a message that waits behind a reply stays in the read buffer, so its subscriber gets the bytes of others',
+    file: 'commands/reply.js',
+    find: 'new PushReply(reply.items.map(ownBytes))',
+    replace: 'reply',
+    nodes: 3,
+    swarm: {},
+    schedule: 'waitingSubscriber',
+    seed: 1,
+  },
   replicasAnswerBeforeDurable: {
     why: 'an owner answers before what it shows is on its disk',
     file: 'repl/replica/durable-answers.js',

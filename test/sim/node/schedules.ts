@@ -47,6 +47,7 @@ import { recoverySchedules } from './recovery-schedules.ts';
 import { Stage } from './stage.ts';
 import { crashBeforeInstall } from './upload-schedules.ts';
 import { heldReadSchedules } from './held-read-schedules.ts';
+import { waitingSubscriber } from './loan-schedules.ts';
 
 /** What is wrong; undefined: nothing. */
 export type Schedule = (seed: number) => Promise<string | undefined>;
@@ -604,6 +605,7 @@ export const schedules = {
   overwrittenAfterNewEpoch,
   resetAfterNewEpoch: (seed: number) => overwrittenAfterNewEpoch(seed, { isReset: true }),
   raisedReplicationFactor,
+  waitingSubscriber,
   ...bulkSchedules,
   ...recoverySchedules,
   ...pipelineSchedules,

@@ -9,6 +9,7 @@ import { must } from '../../../src/util/assert.ts';
 import type { Connection, ConnectionEvents } from '../../../src/env/env.ts';
 import type { Life } from '../event-loop.ts';
 import type { Host, SimNetwork } from './network.ts';
+import { endLoan } from '../../../src/util/loans.ts';
 
 /** Bytes on their way in one direction above which `write` says that not all was taken. */
 const WINDOW_BYTES = 256 * 1024;
@@ -246,6 +247,7 @@ export class Endpoint implements Connection {
       const part = bytes.subarray(at, at + readBuffer.length);
       readBuffer.set(part);
       this.events?.onData(readBuffer, part.length);
+      endLoan(readBuffer, 0, part.length);
     }
   }
 

@@ -4,6 +4,7 @@ import { MAX_VARINT_BYTES, varintAt, varintEnd, writeVarint } from '../../../eng
 import type { ByteText } from '../../../util/byte-text.ts';
 import { copyInto, latin1, writeLatin1 } from '../../../util/bytes.ts';
 import { EngineError } from '../../../engine/engine-error.ts';
+import { endLoan } from '../../../util/loans.ts';
 
 /** Doubles are little-endian, like every supported platform. */
 const double = new Float64Array(1);
@@ -29,6 +30,7 @@ export class Encoder {
   }
 
   clear(): this {
+    endLoan(this.bytes, 0, this.length);
     if (this.bytes.length > KEPT_BYTES) this.bytes = new Uint8Array(FIRST_BYTES);
     this.length = 0;
     return this;

@@ -167,7 +167,8 @@ export class Cells {
     writeU32(trailer, 0, output.length);
     for (let i = 0; i < this.count; i++) output.varint((starts[i + 1] as number) - (starts[i] as number));
     const page = output.raw(trailer).written;
-    output.clear();
+    // `clear` would end the page's loan.
+    output.length = 0;
     this.count = 0;
     return page;
   }
