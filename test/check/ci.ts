@@ -16,7 +16,7 @@ const FIXED: readonly Step[] = [
   programStep('simulated', 'test/sim/cost/main'),
   programStep('simulated', 'test/sim/cost/patterns-main'),
   testStep('test/nemesis/nemesis.test'),
-  programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'tar'),
+  programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'git history'),
   programStep('alone', 'test/soak/main --minutes 3 --seed 1 --pace 0.5 --no-upgrade', 'network namespaces', 'tar'),
 ];
 

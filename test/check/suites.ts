@@ -208,7 +208,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     path: 'test/soak/main',
     lane: 'alone',
     runs: ['--minutes 10 --seed 1 --reshaping 0.8'],
-    needs: ['network namespaces', 'tar'],
+    needs: ['network namespaces', 'tar', 'git history'],
   }),
   coverage: program({
     about: 'the branches of the core that a check runs',
@@ -291,6 +291,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     path: 'test/released/main',
     lane: 'alone',
     runs: ['--rounds 1'],
+    needs: ['git history'],
   }),
   centres: program({
     about: 'data centres in network namespaces',
@@ -310,7 +311,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'restores between standalone servers, shards and clusters',
     steps: () => [programStep('alone', 'test/nemesis/restore'), programStep('real', 'test/nemesis/restore-pairings')],
   },
-  shards: { about: 'machines with shards', steps: () => [programStep('alone', 'test/shards/suite')] },
+  shards: { about: 'machines with shards', steps: () => [programStep('alone', 'test/shards/suite', 'git history')] },
   stores: {
     about: 'backups in rclone and SeaweedFS',
     steps: () => [{ ...testStep('test/stores/stores'), needs: ['rclone', 'weed'] }],
@@ -334,7 +335,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'the npm and Debian packages, the image and the Helm chart',
     steps: () => [
       programStep('alone', 'test/packages/npm-package'),
-      programStep('alone', 'test/packages/debian', 'network namespaces', 'debhelper', 'systemd'),
+      programStep('alone', 'test/packages/debian', 'network namespaces', 'debhelper', 'systemd', 'git history'),
       programStep('alone', 'test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
     ],
   },

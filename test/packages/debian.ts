@@ -5,15 +5,19 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { linesOf, unpack } from '../released/release.ts';
+import { fill } from '../released/fill.ts';
+import { releasedMain } from '../released/release.ts';
+import { startKvorum } from '../support/server-process.ts';
 import { CHECKOUT, eventually, run, Sandbox } from './sandbox.ts';
 
 const shared = mkdtempSync(join(tmpdir(), 'kvorum-debian-'));
 let sandbox: Sandbox;
+let written: string[];
 
 before(async () => {
   await run('sh', [join(CHECKOUT, 'packaging/debian/build.sh'), shared]);
-  unpack('f7e18b6', 'stopped.tar.gz', shared);
+  const old = await startKvorum({ main: releasedMain('f7e18b6'), directory: join(shared, 'released') });
+  written = await fill('f7e18b6', old.port, false).finally(() => old.stop());
   sandbox = await Sandbox.create(shared);
 });
 after(async () => {
@@ -37,7 +41,7 @@ void test('the package installs with a valid unit, and does not enable it', asyn
 
 void test("the unit's command runs as the user kvorum, and serves the data of f7e18b6", async () => {
   await sandbox.shell(`
-    cp -R /mnt/7801/. /var/lib/kvorum
+    cp -R /mnt/released/. /var/lib/kvorum
     chown -R kvorum: /var/lib/kvorum
     unit() { sed -n "s/^$1=//p" /lib/systemd/system/kvorum.service; }
     setpriv --reuid "$(unit User)" --regid "$(unit Group)" --clear-groups --no-new-privs $(unit ExecStart) >/mnt/log 2>&1 &
@@ -45,7 +49,7 @@ void test("the unit's command runs as the user kvorum, and serves the data of f7
   await eventually(() => sandbox.shell('redis-cli -p 6379 ping || { cat /mnt/log; false; }'));
   assert.equal(await sandbox.shell('stat -c %U "/proc/$(cat /mnt/pid)"'), 'kvorum');
   const contents = await sandbox.shell('node --input-type=module --eval "$1"', READ_CONTENTS);
-  assert.deepEqual(contents.split('\n'), linesOf('f7e18b6', 'one-node.jsonl'));
+  assert.deepEqual(contents.split('\n'), written);
   const rewrite = 'redis-cli -p 6379 config set maxclients 77; redis-cli -p 6379 config rewrite';
   assert.equal(await sandbox.shell(rewrite), 'OK\nOK');
   await sandbox.shell('kill "$(cat /mnt/pid)"');

@@ -12,14 +12,14 @@ import { KVORUM_MAIN } from '../support/server-process.ts';
 import { ask, askArchive, fails, setUp } from '../tools/archive-fixture.ts';
 import { releasedMain } from './release.ts';
 
-void test('a downgrade without backup --stop is a gap, however brief', needs('tar'), async (t) => {
+void test('a downgrade without backup --stop is a gap, however brief', needs('git history'), async (t) => {
   const { nodes, port, folder, archive, askAt } = await setUp(t);
   const archiver = await archive();
   await ask(port, ['SET', 'k', 'before']);
   const before = await momentNow();
   await archiver.end();
   await nodes.node(0).kill();
-  await nodes.restart(0, { main: releasedMain('9acbb08', 'archive') });
+  await nodes.restart(0, { main: releasedMain('9acbb08') });
   const during = await momentNow();
   await ask(port, ['SET', 'k', 'unmarked']);
   await nodes.restart(0);
@@ -31,9 +31,9 @@ void test('a downgrade without backup --stop is a gap, however brief', needs('ta
 
 void test(
   'the server and the archiver of 53a3ffc2 are upgraded in any order without a gap',
-  needs('tar'),
+  needs('git history'),
   async (t) => {
-    const [released, folder] = [releasedMain('53a3ffc2', 'archive'), scratch()];
+    const [released, folder] = [releasedMain('53a3ffc2'), scratch()];
     const nodes = await startNodes({ nodes: 1, main: released });
     t.after(() => nodes.destroy());
     const archiveWithBoth = async (): Promise<void> => {
@@ -53,8 +53,8 @@ void test(
   },
 );
 
-void test("a moment of data from 9acbb08 keeps Redis's access rule", needs('tar'), async (t) => {
-  const [nodes, folder] = [await startNodes({ nodes: 1, main: releasedMain('9acbb08', 'archive') }), scratch()];
+void test("a moment of data from 9acbb08 keeps Redis's access rule", needs('git history'), async (t) => {
+  const [nodes, folder] = [await startNodes({ nodes: 1, main: releasedMain('9acbb08') }), scratch()];
   t.after(() => nodes.destroy());
   await ask(nodes.node(0).port, ['SET', 'k', 1]);
   const archiver = new ArchiverProcess(await nodes.restart(0, { main: KVORUM_MAIN }), [folder]);

@@ -11,7 +11,7 @@ const KEYS = 3_000;
 
 for (const [released, direction] of ['from', 'to'].entries()) {
   void test(`a bulk copy ${direction} release ${RELEASE} goes through the WAL`, optionsFor(RELEASE), async (t) => {
-    const main = releasedMain(RELEASE, `bulk-${direction}`);
+    const main = releasedMain(RELEASE);
     const cluster = await startCluster({
       nodes: 1,
       each: (i) => (i === released ? { main } : { flags: ['--ingest-min-size', '1'] }),

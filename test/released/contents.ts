@@ -1,4 +1,4 @@
-/** Everything that a server has, a line for each key: the form in which a release's contents are kept. */
+/** Everything that a server has, a line for each key, so that two releases can be compared. */
 
 import { createHash } from 'node:crypto';
 import { RawClient, type Word } from '../support/raw-client.ts';
@@ -11,7 +11,10 @@ const DATABASES = [0, 5];
 const WHOLE_CHARACTERS = 100;
 
 /** What the releases have added to their filters and sketches. */
-const ITEMS = Array.from({ length: 400 }, (_, i) => `item${i}`);
+export const ITEMS = Array.from({ length: 400 }, (_, i) => `item${i}`);
+
+/** A double cannot hold this. */
+export const WIDE_TIMESTAMP = '1800000000000000123';
 
 type Plain = string | number | null | readonly Plain[];
 
@@ -20,6 +23,7 @@ function plain(value: unknown): Plain {
   if (value instanceof RespError) throw new Error(value.message);
   if (value instanceof RespSimple) return value.text;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
+  if (typeof value === 'bigint') return String(value);
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value === 'string' || typeof value === 'number' || value === null) return value;
   throw new Error(`not a reply of RESP2: ${String(value)}`);

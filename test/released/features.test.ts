@@ -18,8 +18,7 @@ import { eventually, until } from '../support/until.ts';
 import { optionsFor, releasedMain } from './release.ts';
 
 const LONG = 'x'.repeat(5_000);
-let released: string | undefined;
-const old = (): string => (released ??= releasedMain('f7e18b6', 'features'));
+const old = (): string => releasedMain('f7e18b6');
 
 async function withNode(options: StartOptions, use: (client: Redis, node: ServerProcess) => Promise<void>) {
   const node = await startKvorum(options);
@@ -32,41 +31,49 @@ async function withNode(options: StartOptions, use: (client: Redis, node: Server
   }
 }
 
-void test('preserve-downgrade keeps a directory readable; a feature locks the release out', needs('tar'), async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
-  await withNode({ directory, flags: ['--preserve-downgrade', 'yes'] }, async (client) => {
-    await client.append('log', LONG);
-    await client.append('log', LONG);
-    await assert.rejects(client.call('JSON.SET', 'doc', '$', '1'), /preserve-downgrade is set/);
-  });
-  await withNode({ directory, main: old() }, async (client) => assert.equal(await client.get('log'), LONG + LONG));
-  await withNode({ directory }, async (client) => {
-    await client.append('log', LONG);
-    assert.match(await client.info('everything'), /^stored_features:string-pieces\r$/m);
-  });
-  await assert.rejects(startKvorum({ directory, main: old() }), /unknown format version 2/);
-});
+void test(
+  'preserve-downgrade keeps a directory readable; a feature locks the release out',
+  needs('git history'),
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+    t.after(() => rmSync(directory, { recursive: true, force: true }));
+    await withNode({ directory, flags: ['--preserve-downgrade', 'yes'] }, async (client) => {
+      await client.append('log', LONG);
+      await client.append('log', LONG);
+      await assert.rejects(client.call('JSON.SET', 'doc', '$', '1'), /preserve-downgrade is set/);
+    });
+    await withNode({ directory, main: old() }, async (client) => assert.equal(await client.get('log'), LONG + LONG));
+    await withNode({ directory }, async (client) => {
+      await client.append('log', LONG);
+      assert.match(await client.info('everything'), /^stored_features:string-pieces\r$/m);
+    });
+    await assert.rejects(startKvorum({ directory, main: old() }), /unknown format version 2/);
+  },
+);
 
-void test('9acbb08 refuses a directory and a backup with large-store, and says why', needs('tar'), async (t) => {
-  const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
-  const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08', 'features')];
-  await withNode({ directory, main }, async (client) => assert.equal(await client.set('key', 'value'), 'OK'));
-  const manifest = LmdbManifest.open(new NodeDisk(), directory);
-  await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
-  await manifest.close();
-  await assert.rejects(startKvorum({ directory, main }), /this directory needs a later release/);
-  await withNode({ directory }, async (client, { address }) => {
-    assert.equal(await client.get('key'), 'value');
-    assert.equal((await runProgram(process.execPath, [KVORUM_MAIN, 'backup', '--cluster', address, place])).code, 0);
-    const { stdout, stderr } = await runProgram(process.execPath, [main, 'restore', place, '--cluster', address]);
-    assert.match(stdout + stderr, /made by a newer release/);
-  });
-});
+void test(
+  '9acbb08 refuses a directory and a backup with large-store, and says why',
+  needs('git history'),
+  async (t) => {
+    const root = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
+    t.after(() => rmSync(root, { recursive: true, force: true }));
+    const [directory, place, main] = [join(root, 'data'), join(root, 'backups'), releasedMain('9acbb08')];
+    await withNode({ directory, main }, async (client) => assert.equal(await client.set('key', 'value'), 'OK'));
+    const manifest = LmdbManifest.open(new NodeDisk(), directory);
+    await manifest.setValue(FEATURES_VALUE, Buffer.from(LARGE_STORE));
+    await manifest.close();
+    await assert.rejects(startKvorum({ directory, main }), /this directory needs a later release/);
+    await withNode({ directory }, async (client, { address }) => {
+      assert.equal(await client.get('key'), 'value');
+      assert.equal((await runProgram(process.execPath, [KVORUM_MAIN, 'backup', '--cluster', address, place])).code, 0);
+      const { stdout, stderr } = await runProgram(process.execPath, [main, 'restore', place, '--cluster', address]);
+      assert.match(stdout + stderr, /made by a newer release/);
+    });
+  },
+);
 
 void test('deleting by prefix waits until the member of 9acbb08 is upgraded', optionsFor('9acbb08'), async (t) => {
-  const main = releasedMain('9acbb08', 'features');
+  const main = releasedMain('9acbb08');
   const cluster = await startCluster({ nodes: 2, each: (i) => (i === 1 ? { main } : {}) });
   const client = new Redis({ host: '127.0.0.1', port: cluster.node(0).port });
   t.after(() => {
@@ -83,7 +90,7 @@ void test('deleting by prefix waits until the member of 9acbb08 is upgraded', op
   await assert.rejects(cluster.restart(1), /later release/);
 });
 
-void test('a member of an earlier release holds a feature back', needs('tar'), async () => {
+void test('a member of an earlier release holds a feature back', needs('git history'), async () => {
   await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
     await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
       while (!(await client.cluster('INFO')).includes('cluster_known_nodes:2')) await sleep(20);
@@ -104,28 +111,35 @@ void test('a member of an earlier release holds a feature back', needs('tar'), a
   });
 });
 
-void test('beside an earlier release, a newer command or option is refused or right', needs('tar'), async () => {
-  await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
-    await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
-      await until('both nodes have their slots', () => isSettled({ port }, 2), 120_000);
-      for (const key of 'abcdefgh') {
-        await assert.rejects(client.call('ARSET', key, 0, 'v'), /arrays cannot be switched on yet|release|upgrade/);
-        await client.geoadd(`{${key}}g`, 1, 1, 'in', 9, 9, 'out');
-        for (const [line, right] of [
-          [`HSETEX ${key} XX FIELDS 1 f v`, '0'],
-          [`ZSCAN {${key}}g 0 MATCH in NOSCORES`, '0,in'],
-          [`GEOSEARCHSTORE {${key}}s {${key}}g BYPOLYGON 3 0 0 6 0 0 7`, '1'],
-        ] as const) {
-          const [name = '', ...words] = line.split(' ');
-          assert.match(await client.call(name, words).then(String, String), new RegExp(`^${right}$|^ReplyError: ERR`));
+void test(
+  'beside an earlier release, a newer command or option is refused or right',
+  needs('git history'),
+  async () => {
+    await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, { port }) => {
+      await withNode({ flags: ['--join', `127.0.0.1:${port}`], main: old() }, async () => {
+        await until('both nodes have their slots', () => isSettled({ port }, 2), 120_000);
+        for (const key of 'abcdefgh') {
+          await assert.rejects(client.call('ARSET', key, 0, 'v'), /arrays cannot be switched on yet|release|upgrade/);
+          await client.geoadd(`{${key}}g`, 1, 1, 'in', 9, 9, 'out');
+          for (const [line, right] of [
+            [`HSETEX ${key} XX FIELDS 1 f v`, '0'],
+            [`ZSCAN {${key}}g 0 MATCH in NOSCORES`, '0,in'],
+            [`GEOSEARCHSTORE {${key}}s {${key}}g BYPOLYGON 3 0 0 6 0 0 7`, '1'],
+          ] as const) {
+            const [name = '', ...words] = line.split(' ');
+            assert.match(
+              await client.call(name, words).then(String, String),
+              new RegExp(`^${right}$|^ReplyError: ERR`),
+            );
+          }
+          assert.equal(await client.exists(key), 0);
         }
-        assert.equal(await client.exists(key), 0);
-      }
+      });
     });
-  });
-});
+  },
+);
 
-void test('a cluster that uses a feature does not admit an earlier release', needs('tar'), async () => {
+void test('a cluster that uses a feature does not admit an earlier release', needs('git history'), async () => {
   await withNode({ flags: ['--cluster-enabled', 'yes'] }, async (client, node) => {
     assert.equal(await client.call('JSON.SET', 'doc', '$', '1'), 'OK');
     await withNode({ flags: ['--cluster-enabled', 'yes'], main: old() }, async (other) => {
@@ -137,11 +151,11 @@ void test('a cluster that uses a feature does not admit an earlier release', nee
 
 void test(
   'an index of 9acbb08 keeps its format under preserve-downgrade, and is converted afterwards',
-  needs('tar'),
+  needs('git history'),
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'kvorum-features-'));
     t.after(() => rmSync(directory, { recursive: true, force: true }));
-    const main = releasedMain('9acbb08', 'features');
+    const main = releasedMain('9acbb08');
     const flags = ['--preserve-downgrade', 'yes', '--index-backfill-rate', '200'];
     let count = 0;
     const addAndCount = async (client: Redis): Promise<void> => {

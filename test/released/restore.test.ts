@@ -5,12 +5,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { ArchiverProcess } from '../support/archiver-process.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { runProgram } from '../support/redis-process.ts';
 import { KVORUM_MAIN, startKvorum } from '../support/server-process.ts';
 import { readContents } from './contents.ts';
-import { BACKUP_KEY, linesOf, optionsFor, releasedMain, releasesFrom, unpack } from './release.ts';
+import { fill } from './fill.ts';
+import { optionsFor, releasedMain, releasesFrom } from './release.ts';
 
 /** The releases that have `kvorum backup --cluster`. */
 const RELEASES = releasesFrom('f7e18b6');
@@ -25,16 +27,13 @@ async function runs(main: string, ...words: string[]): Promise<string> {
 }
 
 for (const release of RELEASES) {
-  test(`a backup of ${release} is restored into two nodes, in two parts`, optionsFor(release), async () => {
-    const main = releasedMain(release, 'restore');
+  test(`a backup of ${release} is restored into two nodes, in two parts`, optionsFor(release), async (t) => {
+    const main = releasedMain(release);
     const place = join(root, release, 'backups');
-    unpack(release, 'stopped.tar.gz', join(root, release));
-    const old = await startKvorum({ main, directory: join(root, release, '7801') });
-    try {
-      await runs(main, 'backup', '--cluster', `127.0.0.1:${old.port}`, place);
-    } finally {
-      await old.stop();
-    }
+    const old = await startKvorum({ main });
+    t.after(() => old.stop());
+    const contents = await fill(release, old.port, false);
+    await runs(main, 'backup', '--cluster', old.address, place);
 
     const cluster = await startCluster({ nodes: 2, flags: ['--replicas', '1', '--request-timeout', '30000'] });
     try {
@@ -43,7 +42,7 @@ for (const release of RELEASES) {
       assert.match(await runs(KVORUM_MAIN, ...restore, '--part', '1/2'), /until other parts have loaded slots 8192-/);
       await assert.rejects(readContents(port, false), /LOADING/);
       assert.match(await runs(KVORUM_MAIN, ...restore), /loading 8192 slots into 2 nodes.*serves clients/s);
-      assert.deepEqual(await readContents(port, false), linesOf(release, 'one-node.jsonl'));
+      assert.deepEqual(await readContents(port, false), contents);
     } finally {
       await cluster.stop();
     }
@@ -51,19 +50,24 @@ for (const release of RELEASES) {
 }
 
 for (const release of releasesFrom('53a3ffc2')) {
-  for (const [kind, ...flags] of [['snapshot'], ['archive', '--at', 'latest']] as const) {
-    test(`an encrypted ${kind} of ${release} has every value`, needs('tar'), async () => {
-      const folder = join(root, release, kind);
-      const [place, key, directory] = [join(folder, 'backups'), join(folder, 'key'), join(folder, 'data')];
-      unpack(release, 'backups.tar.gz', folder);
-      writeFileSync(key, BACKUP_KEY, { mode: 0o600 });
-      await runs(KVORUM_MAIN, 'restore', place, '--encryption-key-file', key, '--dir', directory, ...flags);
+  test(`an encrypted snapshot and an archive of ${release} have every value`, needs('git history'), async (t) => {
+    const [main, key] = [releasedMain(release), join(root, `${release}.key`)];
+    writeFileSync(key, '7'.repeat(64), { mode: 0o600 });
+    const place = ['--encryption-key-file', key, join(root, release, 'encrypted')];
+    const old = await startKvorum({ main });
+    const archiver = new ArchiverProcess(old, place, main);
+    t.after(() => Promise.all([archiver.end('SIGKILL'), old.stop()]));
+    await archiver.catchUp();
+    const contents = await fill(release, old.port, false);
+    await archiver.catchUp();
+    await archiver.end();
+    await runs(main, 'backup', '--server', old.address, ...place);
+
+    for (const [kind, ...flags] of [['snapshot'], ['archive', '--at', 'latest']] as const) {
+      const directory = join(root, release, kind);
+      await runs(KVORUM_MAIN, 'restore', ...place, '--dir', directory, ...flags);
       const node = await startKvorum({ directory });
-      try {
-        assert.deepEqual(await readContents(node.port, false), linesOf(release, 'one-node.jsonl'));
-      } finally {
-        await node.stop();
-      }
-    });
-  }
+      assert.deepEqual(await readContents(node.port, false).finally(() => node.stop()), contents);
+    }
+  });
 }

@@ -39,7 +39,7 @@ async function withNode(options: StartOptions, use: (node: ServerProcess) => Pro
 
 async function directoryOf(release: string): Promise<string> {
   const directory = scratch();
-  await withNode({ directory, main: releasedMain(release, 'rights') }, (node) => ask(node, 'SET', 'key', 'value'));
+  await withNode({ directory, main: releasedMain(release) }, (node) => ask(node, 'SET', 'key', 'value'));
   return directory;
 }
 
@@ -50,10 +50,10 @@ for (const [release, rule] of [
 ] as const) {
   void test(
     `data of ${release ?? 'this release'} has the rule ${rule}, and so have its copies`,
-    needs('tar'),
+    needs('git history'),
     async () => {
       const [directory, before, after, copy] = [scratch(), scratch(), scratch(), join(scratch(), 'copy')];
-      await withNode({ directory, main: release ? releasedMain(release, 'rights') : KVORUM_MAIN }, async (node) => {
+      await withNode({ directory, main: release ? releasedMain(release) : KVORUM_MAIN }, async (node) => {
         await ask(node, 'SET', 'key', 'value');
         await succeeds('backup', '--server', node.address, before);
       });
@@ -77,7 +77,7 @@ for (const [release, rule] of [
   );
 }
 
-void test('the directive ends the warning, and CONFIG REWRITE saves either value', needs('tar'), async () => {
+void test('the directive ends the warning, and CONFIG REWRITE saves either value', needs('git history'), async () => {
   const options = { directory: await directoryOf('9acbb08'), file: join(scratch(), 'kvorum.conf') };
   writeFileSync(options.file, '');
   await withNode(options, async (node) => {
@@ -91,7 +91,7 @@ void test('the directive ends the warning, and CONFIG REWRITE saves either value
   await withNode(options, (node) => expectRule(node, 'patterns'));
 });
 
-void test('a new shard has the rule of its machine', needs('tar'), async (context) => {
+void test('a new shard has the rule of its machine', needs('git history'), async (context) => {
   const { port } = await owned(context, startMachine(2, { directory: await directoryOf('9acbb08') }));
   for (const shard of [0, 1]) await eventually(() => expectRule({ port: port + SHARD_PORTS + shard }, 'allkeys'));
 });
@@ -102,9 +102,9 @@ for (const [older, rule] of [
 ] as const) {
   void test(
     `a new node has the rule ${rule} if 9acbb08 has ${older === 0 ? 'founded' : 'joined'} its cluster`,
-    needs('tar'),
+    needs('git history'),
     async (context) => {
-      const main = releasedMain('9acbb08', 'rights');
+      const main = releasedMain('9acbb08');
       const cluster = await startCluster({ nodes: 2, each: (i) => (i === older ? { main } : {}) });
       context.after(() => cluster.destroy());
       await expectRule(cluster.node(1 - older), rule);

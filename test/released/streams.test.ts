@@ -45,7 +45,7 @@ const STREAMS = [
 for (const release of RELEASES) {
   test(
     `${release} opens and changes such a stream, and its state is still there afterwards`,
-    needs('tar'),
+    needs('git history'),
     async () => {
       const directory = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
       const ids = new Map<string, string>();
@@ -95,7 +95,7 @@ for (const release of RELEASES) {
 
 test(
   'in a mixed cluster a new command takes effect, or is refused with an error that is not UNCERTAIN',
-  needs('tar'),
+  needs('git history'),
   async () => {
     const main = releasedMain(RELEASES.at(-1) as string);
     const cluster = await startCluster({ nodes: 3, each: (i) => (i === 0 ? { main } : {}) });

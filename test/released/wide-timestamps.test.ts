@@ -7,7 +7,8 @@ import { startCluster } from '../support/cluster-process.ts';
 import { scratch } from '../support/scratch.ts';
 import { KVORUM_MAIN, type StartOptions, startKvorum } from '../support/server-process.ts';
 import { eventually } from '../support/until.ts';
-import { optionsFor, releasedMain } from './release.ts';
+import { needs } from '../support/programs.ts';
+import { releasedMain } from './release.ts';
 
 const WIDE = '1700000000000000001';
 const REFUSED = /wide-timestamps cannot be switched on yet/;
@@ -29,8 +30,8 @@ function fill(client: Redis, key: string, length: number): Promise<unknown> {
   return client.call('TS.MADD', Array.from({ length }, (_, i) => [key, 1.7e15 + i, Math.sin(i)]).flat());
 }
 
-void test('preserve-downgrade refuses wide timestamps, and clamps wide settings', optionsFor('53a3ffc2'), async () => {
-  const [directory, main] = [scratch(), releasedMain('53a3ffc2', 'wide-timestamps')];
+void test('preserve-downgrade refuses wide timestamps, and clamps wide settings', needs('git history'), async () => {
+  const [directory, main] = [scratch(), releasedMain('53a3ffc2')];
   const { empty, small, large } = await withNode({}, async (client) => {
     const dumpAfter = (write: Promise<unknown>): Promise<Buffer> => write.then(() => client.dumpBuffer('s'));
     return {
@@ -67,8 +68,8 @@ void test('preserve-downgrade refuses wide timestamps, and clamps wide settings'
   await assert.rejects(startKvorum({ directory, main }), /wide-timestamps, which needs a later release/);
 });
 
-void test('wide timestamps wait until the member of 53a3ffc2 is upgraded', optionsFor('53a3ffc2'), async (t) => {
-  const main = releasedMain('53a3ffc2', 'wide-timestamps');
+void test('wide timestamps wait until the member of 53a3ffc2 is upgraded', needs('git history'), async (t) => {
+  const main = releasedMain('53a3ffc2');
   const cluster = await startCluster({ nodes: 2, each: (i) => (i === 1 ? { main } : {}) });
   const client = connect(cluster.node(0).port);
   t.after(() => {

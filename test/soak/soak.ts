@@ -86,7 +86,7 @@ export class Soak {
 
   private async found(): Promise<void> {
     const { site } = this;
-    const main = this.plan.upgrades ? releasedMain(LAST_RELEASE, `soak-${this.plan.seed}`) : site.main;
+    const main = this.plan.upgrades ? releasedMain(LAST_RELEASE) : site.main;
     for (const host of await Promise.all([0, 1, 2].map(() => site.startHost(main)))) site.hosts.push(host);
     await site.tool(['cluster', 'add', ...site.others.map(({ address }) => address), ...site.server]);
   }

@@ -4,6 +4,8 @@
  */
 
 import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { RELEASES } from '../../src/schema/releases.ts';
 
 /** Debian's Python, which finds the modules that apt installs. */
 export const PYTHON = '/usr/bin/python3';
@@ -34,6 +36,10 @@ const PROBES = {
   promtool: { command: ['promtool', '--version'], debianPackage: 'prometheus' },
   stdbuf: { command: ['stdbuf', '--version'], debianPackage: 'coreutils' },
   tar: { command: ['tar', '--version'], debianPackage: 'tar' },
+  /** The releases are built from their commits, which a shallow clone or an exported tree lacks. */
+  'git history': {
+    command: ['git', '-C', fileURLToPath(new URL('.', import.meta.url)), 'cat-file', '-e', RELEASES[0]],
+  },
   chromium: { command: ['chromium', '--version'], debianPackage: 'chromium', isForSuites: true },
   debhelper: { command: ['dpkg', '--status', 'debhelper'], debianPackage: 'debhelper', isForSuites: true },
   systemd: { command: ['systemd-analyze', '--version'], debianPackage: 'systemd', isForSuites: true },

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { EVENT_KINDS } from '../../../src/dispatch/observe/command-events.ts';
 import type { EventsReport } from '../../../src/tools/run-events.ts';
+import { needs } from '../../support/programs.ts';
 import { releasedMain } from '../../released/release.ts';
 import { startCluster } from '../../support/cluster-process.ts';
 import { long } from '../../support/long-tests.ts';
@@ -107,8 +108,10 @@ test('each shard has a name of its own', long(), async (t) => {
   assert.equal(new Set(events.map(({ node }) => node)).size, 2);
 });
 
-test('a dead member and one of an earlier release are named as missing', long(), async (t) => {
-  const main = releasedMain('9acbb08', 'history');
+const WITH_RELEASE = { skip: long().skip || needs('git history').skip };
+
+test('a dead member and one of an earlier release are named as missing', WITH_RELEASE, async (t) => {
+  const main = releasedMain('9acbb08');
   const cluster = await startCluster({ nodes: 3, each: (i) => (i === 1 ? { main } : {}) });
   t.after(() => cluster.destroy());
   const [asked, released, dead] = [cluster.node(0), cluster.node(1), cluster.node(2)];
@@ -122,13 +125,13 @@ test('a dead member and one of an earlier release are named as missing', long(),
   assert.match((await kvorum('events', released.address)).stderr, /keeps no event log/);
 });
 
-test('the first release opens a directory that has a history', long(), async (t) => {
+test('the first release opens a directory that has a history', WITH_RELEASE, async (t) => {
   const directory = scratch();
   let server = await startKvorum({ directory });
   t.after(() => server.stop());
   await send(server, 'SET a b');
   await server.stop();
   assert.ok(readdirSync(directory).includes('history'));
-  server = await startKvorum({ directory, main: releasedMain('967697f', 'history') });
+  server = await startKvorum({ directory, main: releasedMain('967697f') });
   assert.equal(await send(server, 'GET a'), 'b');
 });
