@@ -4,7 +4,7 @@
  *
  * 1. The replicas send a sum for each block of slots (replica/count-sums.ts).
  * 2. They send a count and a Merkle digest for each slot.
- * 3. They list the rows, if these are few (row-lists.ts). Otherwise the highest count of each slot is used.
+ * 3. They list the rows (row-lists.ts). No count of one replica can stand in for that, since each may have missed writes.
  *
  * The result is not a snapshot: each slot and replica is read at a different moment.
  */
@@ -17,10 +17,10 @@ import type { RowLists } from './row-lists.ts';
 import type { SlotQuorums, SlotsAnswer } from './slot-quorums.ts';
 
 /**
- * If replicas disagree on the number of keys in some slots, this node lists those slots to get the exact number. This
- * is the most pages that it reads. Pages include tombstones, so even a few live rows may need several.
+ * Most disagreements come from writes in flight, and have passed a round trip later. So step 2 is repeated up to this many
+ * times while more than a page of rows would have to be listed.
  */
-const MAX_COUNTED_PAGES = 8;
+const MAX_RECOUNTS = 4;
 
 export interface SlotCount {
   readonly slot: number;
@@ -29,8 +29,7 @@ export interface SlotCount {
 
 /** The highest count that the replicas of a slot have reported. */
 interface ReportedCount extends SlotCount {
-  readonly countsDiffer: boolean;
-  readonly digestsDiffer: boolean;
+  readonly isDisputed: boolean;
 }
 
 interface SummedRange extends SlotRange {
@@ -56,33 +55,20 @@ export class KeyCounts {
     return rest && totalOf(summed) + totalOf(rest);
   }
 
-  /** Returns the number of live rows in each slot. Empty slots may be left out. */
+  /** Returns the number of live rows in each slot, in ascending order. Empty slots may be left out. */
   async bySlot(slots: readonly SlotRange[], database: number): Promise<readonly SlotCount[] | undefined> {
-    const reported = await this.reported(slots, database);
-    if (reported === undefined) return undefined;
-    const differing = reported.filter(({ countsDiffer, digestsDiffer }) => countsDiffer || digestsDiffer);
-    const disputed = [differing, differing.filter(({ countsDiffer }) => countsDiffer)].find(
-      (some) => totalOf(some) <= MAX_LISTED,
-    );
-    if (disputed === undefined || disputed.length === 0) return reported;
-    // The replicas disagree, usually because one has not yet received an acknowledged deletion. So list the rows of
-    // those slots and count them exactly.
-    const exact = new Map(disputed.map(({ slot }) => [slot, 0]));
-    let after: RowName | undefined;
-    for (let page = 0; page < MAX_COUNTED_PAGES; page++) {
-      const listed = await this.lists.list({
-        slots: slotRanges(exact.keys()),
-        database,
-        limit: MAX_LISTED,
-        after,
-        isDisputed: true,
-      });
-      if (listed === undefined) break;
-      for (const { name } of listed.rows) exact.set(slotOfRow(name), (exact.get(slotOfRow(name)) as number) + 1);
-      ({ after } = listed);
-      if (after === undefined) return reported.map(({ slot, count }) => ({ slot, count: exact.get(slot) ?? count }));
+    let agreed: SlotCount[] = [];
+    let open = slots;
+    for (let recounts = 0; recounts <= MAX_RECOUNTS; recounts++) {
+      const reported = await this.reported(open, database);
+      if (reported === undefined) return undefined;
+      const disputed = reported.filter(({ isDisputed }) => isDisputed);
+      agreed = agreed.concat(reported.filter(({ isDisputed }) => !isDisputed));
+      open = slotRanges(disputed.map(({ slot }) => slot));
+      if (totalOf(disputed) <= MAX_LISTED) break;
     }
-    return reported;
+    const listed = await this.listed(open, database);
+    return listed && agreed.concat(listed).sort((a, b) => a.slot - b.slot);
   }
 
   /**
@@ -110,6 +96,19 @@ export class KeyCounts {
     if (slots.length === 0) return [];
     const answers = await this.quorums.counts(slots, database);
     return answers && compareCounts(answers);
+  }
+
+  private async listed(slots: readonly SlotRange[], database: number): Promise<SlotCount[] | undefined> {
+    if (slots.length === 0) return [];
+    const counts = new Map<number, number>();
+    let after: RowName | undefined;
+    do {
+      const page = await this.lists.list({ slots, database, limit: MAX_LISTED, after, isDisputed: true });
+      if (page === undefined) return undefined;
+      for (const { name } of page.rows) counts.set(slotOfRow(name), (counts.get(slotOfRow(name)) ?? 0) + 1);
+      ({ after } = page);
+    } while (after !== undefined);
+    return Array.from(counts, ([slot, count]) => ({ slot, count }));
   }
 }
 
@@ -182,7 +181,7 @@ function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): Repo
         highest = Math.max(highest, count);
         lowest = Math.min(lowest, count);
       }
-      if (highest > 0) reported.push({ slot, count: highest, countsDiffer: lowest !== highest, digestsDiffer });
+      if (highest > 0) reported.push({ slot, count: highest, isDisputed: lowest !== highest || digestsDiffer });
     }
   });
   return reported;
