@@ -49,6 +49,8 @@ export interface DataType {
    * byte, and may be damaged. Throws `Miss` and `CommandError`.
    */
   admit?(view: View, body: Uint8Array): void;
+  /** Updates the keys that a value refers to, once RESTORE has stored it. `body` is as for `admit`. Throws `Miss`. */
+  restored?(view: View, key: Uint8Array, body: Uint8Array): void;
   /** Updates the references between other keys and the row that RENAME has made. Throws `Miss`. */
   renamed?(view: View, row: Row, from: Uint8Array, to: Uint8Array): void;
   /** Removes the references to other keys from the row that COPY has made. Throws `Miss`. */

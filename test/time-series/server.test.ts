@@ -173,6 +173,35 @@ for (const { name, nodes, flags } of SHAPES) {
       }
     });
 
+    void test('RESTORE brings a rule back only with both of its keys', async (t) => {
+      const binary = await RawClient.connect({ port: cluster.node(0).port, bulk: 'buffer' });
+      t.after(() => binary.close());
+      // The longer source is restored in slices.
+      for (const samples of [1, 1_000]) {
+        for (const restored of [['sales'], ['sums'], ['sales', 'sums'], ['sums', 'sales']]) {
+          await call('DEL', 'sales', 'sums');
+          await call('TS.CREATE', 'sales', 'ENCODING', 'UNCOMPRESSED');
+          await call('TS.MADD', ...Array.from({ length: samples }, (_, i) => ['sales', i, 0]).flat());
+          await call('TS.CREATE', 'sums');
+          const rule = ['TS.CREATERULE', 'sales', 'sums', 'AGGREGATION', 'sum', 1e6];
+          await call(...rule);
+          await call('TS.ADD', 'sales', 1e6, 2);
+          const payloads = (await binary.pipeline(restored.map((key) => ['DUMP', key]))) as Buffer[];
+          const restores = restored.map((key, i) => ['RESTORE', key, 0, payloads[i] as Buffer, 'REPLACE']);
+          await call('TS.MADD', 'sales', 1e6 + 1, 100, 'sales', 2e6, 1);
+          await call('DEL', restored[0] as string);
+          // An import may repeat a command.
+          for (const reply of await binary.pipeline([...restores, ...restores])) assert.equal(plain(reply), 'OK');
+          await call('TS.ADD', 'sales', 3e6, 1);
+          const sums = { sales: '[[1000000 102]]', sums: '[]' }[restored.join()] ?? '[[1000000 2]]';
+          assert.equal(textOf(await call('TS.RANGE', 'sums', '-', '+')), sums);
+          // A restored rule that has written is like a created one.
+          if (restored.length === 2) await binary.pipeline(restores.slice(1));
+          assert.equal(await call(...rule), 'OK');
+        }
+      }
+    });
+
     void test('long series are queried, renamed, exported and imported with their rules', long(), async (t) => {
       const target = await startKvorum();
       const other = await RawClient.connect({ port: target.port });

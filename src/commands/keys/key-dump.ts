@@ -4,6 +4,7 @@ import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { PiecesAhead } from '../../keyspace/cells/pieces-ahead.ts';
 import { type RowType, rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
+import { keyText } from '../../keyspace/rows/row-key.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { SLICED_FROM } from '../collections/collection-row.ts';
@@ -31,11 +32,19 @@ const NO_FIELD_DEADLINES =
 const BAD_DATA = 'ERR Bad data format';
 const BAD_CHECKSUM = 'ERR DUMP payload version or checksum are wrong';
 
+const restoreEvents = each('g', 'restore');
+
 const restoreRow: Command = keyCommand({
   name: 'restore',
   syntax: 'key ttl:i serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds:i] [FREQ frequency:i]',
   keyFlags: 'OW update',
-  events: each('g', 'restore'),
+  events: (touched, args, put, nowMs) =>
+    restoreEvents(
+      touched.filter(({ row }) => keyText(row.head, row.headLength) === args.text(1)),
+      args,
+      put,
+      nowMs,
+    ),
   arity: -4,
   flags: ['write', 'denyoom'],
   keys: FIRST_KEY,
@@ -44,6 +53,7 @@ const restoreRow: Command = keyCommand({
   doc: keyDoc('Creates a key from the payload of a DUMP.', '2.6.0', 'O(N) for a value of N bytes'),
   run: restore,
   spansTicks: true,
+  followsReferences: true,
 });
 
 export const dumpCommands: readonly Command[] = [
@@ -106,17 +116,15 @@ function restore(view: View, args: Args): Reply {
   const payload = args.at(3);
   const deadlineMs = ttl === 0 ? 0 : Math.min(ttl + (options.absolute ? 0 : view.nowMs), Number.MAX_SAFE_INTEGER);
   const stored = restoreInTicks(view, row, payload, deadlineMs);
-  if (stored !== undefined) {
-    if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
-    return stored;
+  if (stored === undefined) {
+    if (!isIntact(payload)) throw new CommandError(BAD_CHECKSUM);
+    const value = restoreValue(payload);
+    if (value === undefined || !fillRow(view, row, value)) throw new CommandError(BAD_DATA);
+    if (deadlineMs !== 0 && deadlineMs > view.expiryMs) view.setExpiry(row, deadlineMs);
   }
-  if (!isIntact(payload)) throw new CommandError(BAD_CHECKSUM);
-  const value = restoreValue(payload);
-  if (value === undefined || !fillRow(view, row, value)) throw new CommandError(BAD_DATA);
-  if (ttl === 0) return OK;
-  if (deadlineMs <= view.expiryMs) view.remove(row);
-  else view.setExpiry(row, deadlineMs);
-  return OK;
+  if (deadlineMs !== 0 && deadlineMs <= view.expiryMs) view.remove(row);
+  else dataTypeOf(row.type)?.restored?.(view, args.at(1), payload.subarray(1));
+  return stored ?? OK;
 }
 
 /** Restores a large value as a long change. Returns undefined if the caller must restore it in this tick. */

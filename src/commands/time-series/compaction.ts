@@ -18,7 +18,7 @@ export function compactNewest(view: View, key: Uint8Array, series: Series, sampl
     const start = bucketStart(rule, sample.time);
     if (start > open.start) {
       if (open.has(rule.aggregator)) {
-        const destination = claimDestination(view, key, rule);
+        const destination = claimDestination(view, key, series, rule);
         if (destination === undefined) return false;
         open.extend(plus(open.start, rule.durationMs), sample);
         writeResult(destination, rule, open);
@@ -39,7 +39,7 @@ export function compactAgain(view: View, key: Uint8Array, series: Series, { from
     const [first, final] = [bucketStart(rule, from), bucketStart(rule, to)];
     const open = last === undefined ? UNSTARTED : bucketStart(rule, last.time);
     if (first !== open || final !== open) {
-      const destination = claimDestination(view, key, rule);
+      const destination = claimDestination(view, key, series, rule);
       if (destination === undefined) return false;
       // Deleting the newest samples opens an earlier bucket again.
       const oldest = last === undefined ? first : minTime(first, open);

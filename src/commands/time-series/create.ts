@@ -4,12 +4,12 @@ import type { Config } from '../../config/config.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import { bytesOf, concatBytes, EMPTY } from '../../util/bytes.ts';
+import { bytesOf, concatBytes } from '../../util/bytes.ts';
 import { requireFeature } from '../features.ts';
 import { Bucket } from './bucket.ts';
 import { setLabels } from './labels.ts';
-import { encodeMeta, Header, SOURCE } from './layout.ts';
-import { type Rule, saveRules, UNSTARTED } from './rules.ts';
+import { encodeMeta, Header } from './layout.ts';
+import { type Rule, saveRules, setSource, UNSTARTED } from './rules.ts';
 import { Samples } from './samples.ts';
 import { Series } from './series.ts';
 import { admitHeader, type Settings } from './settings.ts';
@@ -50,7 +50,7 @@ export function newSeriesWithRules(view: View, key: Uint8Array, settings: Settin
       header: { retentionMs, policy: '', ignoredMs: 0, ignoredChange: 0 },
       labels: [...(settings.labels ?? []), ['aggregation', name], ['time_bucket', String(durationMs)]],
     };
-    newSeries(view, row, derived, config).elements.set(SOURCE, EMPTY, key);
+    setSource(newSeries(view, row, derived, config), key, series);
     rules.push({ destination, aggregator, durationMs, alignment, open: new Bucket(UNSTARTED) });
   }
   saveRules(series, rules);

@@ -12,7 +12,7 @@ import { encodedType } from '../keys/encoded-type.ts';
 import { follow } from './follow.ts';
 import { info, isLongInfo } from './info.ts';
 import { pivot } from './pivot.ts';
-import { admitSeries, contentOfSeries, dumpSeries, isSeriesValue, restoreSeries } from './rdb.ts';
+import { admitSeries, contentOfSeries, dumpSeries, isSeriesValue, restoreSeries, seriesRestored } from './rdb.ts';
 import { get, hasLatest, longRead, range } from './read.ts';
 import { removeReferences, renameReferences } from './rules.ts';
 import { add, addMany, alter, create, createRule, deleteRule, increment, remove } from './write.ts';
@@ -221,6 +221,7 @@ export const timeSeries: Family = {
         contentOf: contentOfSeries,
       }),
       admit: admitSeries,
+      restored: seriesRestored,
       renamed: renameReferences,
       copied: removeReferences,
     },

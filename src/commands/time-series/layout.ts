@@ -2,7 +2,7 @@
  * How a time series is stored as a collection. Numbers are big-endian, and `time` is as in stored-time.ts.
  *
  * ```
- * meta      u8 duplicate policy | u8 flags: 1 uncompressed, 2 has rules | u32 CHUNK_SIZE | time retention
+ * meta      u8 duplicate policy | u8 flags: 1 uncompressed, 2 has rules, 4 is bound | u32 CHUNK_SIZE | time retention
  *           time, f64 the limits of IGNORE | f64 samples in chunks | the tail: time, f64 value, …
  * ELEMENT   u64 its last timestamp, or OPEN → a chunk (chunk.ts)
  * LABELS    a field for the label index (labels.ts)
@@ -41,6 +41,8 @@ export class Header {
   policy: Policy = 'block';
   isUncompressed = false;
   hasRules = false;
+  /** See rules.ts. Earlier releases ignore this flag and clear it, which is safe. */
+  isBound = false;
   chunkBytes = 4096;
   retentionMs: Time = 0;
   ignoredMs: Time = 0;
@@ -63,6 +65,7 @@ export function headerOf(meta: Uint8Array): Header {
   const flags = from.u8();
   header.isUncompressed = (flags & 1) !== 0;
   header.hasRules = (flags & 2) !== 0;
+  header.isBound = (flags & 4) !== 0;
   header.chunkBytes = from.u32();
   header.retentionMs = readTime(from);
   header.ignoredMs = readTime(from);
@@ -72,7 +75,7 @@ export function headerOf(meta: Uint8Array): Header {
 }
 
 export function encodeMeta(header: Header, tail: Samples): Uint8Array {
-  const flags = (header.isUncompressed ? 1 : 0) | (header.hasRules ? 2 : 0);
+  const flags = (header.isUncompressed ? 1 : 0) | (header.hasRules ? 2 : 0) | (header.isBound ? 4 : 0);
   writer.rewind().u8(POLICIES.indexOf(header.policy)).u8(flags).u32(header.chunkBytes);
   writeTime(writer, header.retentionMs);
   writeTime(writer, header.ignoredMs).f64(header.ignoredChange).f64(header.chunkedSamples);

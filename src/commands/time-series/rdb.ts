@@ -43,7 +43,7 @@ import { chunkKey, encodeMeta, Header, LABELS, OPEN, POLICIES, RULES, SOURCE, TA
 import { check, integersOfChunk, PLAIN_BYTES, readChunk, writeChunk } from './rdb-chunks.ts';
 import { type Fit, readRule, writeRule } from './rdb-rules.ts';
 import { SINCE } from './rdb-versions.ts';
-import { encodeRules, type Rule, storedRules, UNKNOWN_SOURCE } from './rules.ts';
+import { encodeRules, endFormerRules, type Rule, storedRules, UNKNOWN_SOURCE } from './rules.ts';
 import { type Sample, Samples } from './samples.ts';
 import { Series } from './series.ts';
 import { admitHeader } from './settings.ts';
@@ -180,6 +180,11 @@ export function* restoreSeries(from: RdbReader, target: RestoreTarget, features:
   }
   if (open !== undefined) target.add(ELEMENT, OPEN, open);
   target.meta = encodeMeta(header, tail);
+}
+
+export function seriesRestored(view: View, key: Uint8Array, body: Uint8Array): void {
+  const { source, rules } = readPreamble(new RdbReader(body));
+  endFormerRules(view, key, source, rules);
 }
 
 /** It leaves out the rules, which Redis's DUMP lacks, and the samples that are past the retention. */

@@ -3,6 +3,9 @@
  * agree, so deleting or expiring a key need not change the other one. A series that gets a new name keeps no reference
  * that has ended, since that could agree again. The functions throw `Miss`.
  *
+ * RESTORE brings references back, one key at a time. To tell the other half of such a copy from a series that has outlived
+ * its partner, a series is *bound* once one of its rules has been created or has written here. A payload is never bound.
+ *
  * ```
  * each rule   u32 length, the destination | u8 aggregator | duration | alignment | f64 start of the open bucket
  *             f64 for each of TOTALS | first time | f64 first value | last time | f64 last value | f64 area | f64 its width
@@ -95,12 +98,28 @@ export function destinationOf(view: View, key: Uint8Array, { destination }: Rule
   return source !== undefined && (equalBytes(source, key) || equalBytes(source, UNKNOWN_SOURCE)) ? series : undefined;
 }
 
+function bind(series: Series): void {
+  if (series.header.isBound) return;
+  series.header.isBound = true;
+  series.save();
+}
+
 /** Like `destinationOf`, for a caller that writes to it. */
-export function claimDestination(view: View, key: Uint8Array, rule: Rule): Series | undefined {
+export function claimDestination(view: View, key: Uint8Array, source: Series, rule: Rule): Series | undefined {
   const series = destinationOf(view, key, rule);
-  if (equalBytes(series?.elements.get(SOURCE, EMPTY) ?? EMPTY, UNKNOWN_SOURCE))
-    series?.elements.replace(SOURCE, EMPTY, key);
+  if (series === undefined) return undefined;
+  if (equalBytes(series.elements.get(SOURCE, EMPTY) ?? EMPTY, UNKNOWN_SOURCE))
+    series.elements.replace(SOURCE, EMPTY, key);
+  bind(source);
+  bind(series);
   return series;
+}
+
+/** Makes `destination` name the series `key` as its source. */
+export function setSource(destination: Series, key: Uint8Array, source: Series): void {
+  destination.elements.set(SOURCE, EMPTY, key);
+  bind(source);
+  bind(destination);
 }
 
 export function rulesOf(view: View, key: Uint8Array, series: Series): Rule[] {
@@ -151,6 +170,25 @@ export function renameReferences(view: View, row: Row, from: Uint8Array, to: Uin
   const kept = source.rules.filter(({ destination }) => !equalBytes(destination, to));
   source.rule.destination = to;
   saveRules(source.series, kept);
+}
+
+/** Ends the rules that bound series had with an earlier series of the name `key`. */
+export function endFormerRules(
+  view: View,
+  key: Uint8Array,
+  source: Uint8Array | undefined,
+  rules: readonly Rule[],
+): void {
+  for (const rule of rules) {
+    const destination = destinationOf(view, key, rule);
+    if (destination?.header.isBound === true) destination.elements.delete(SOURCE, EMPTY);
+  }
+  if (source === undefined || equalBytes(source, UNKNOWN_SOURCE)) return;
+  const series = seriesIn(view, view.row(source));
+  if (series?.header.isBound !== true) return;
+  const stored = storedRules(series);
+  const kept = stored.filter(({ destination }) => !equalBytes(destination, key));
+  if (kept.length < stored.length) saveRules(series, kept);
 }
 
 export function removeReferences(view: View, row: Row): void {

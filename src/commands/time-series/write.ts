@@ -28,7 +28,7 @@ import { compactAgain, compactNewest } from './compaction.ts';
 import { newSeries, newSeriesWithRules } from './create.ts';
 import { setLabels } from './labels.ts';
 import { type Header, type Policy, SOURCE } from './layout.ts';
-import { rulesOf, saveRules, sourceOf, UNSTARTED } from './rules.ts';
+import { rulesOf, saveRules, setSource, sourceOf, UNSTARTED } from './rules.ts';
 import type { Sample } from './samples.ts';
 import { type Series, seriesAt, seriesIn } from './series.ts';
 import { admitHeader, policyAfter, settingsAt } from './settings.ts';
@@ -183,7 +183,7 @@ export function createRule(view: View, args: Args): Reply {
   if (rules.length >= MAX_RULES) throw seriesError(`a series may have at most ${MAX_RULES} rules`);
   const grid = { durationMs: admitSetting(view, durationMs), alignment: admitSetting(view, alignment) };
   saveRules(source, [...rules, { destination, aggregator, ...grid, open: new Bucket(UNSTARTED) }]);
-  target.elements.set(SOURCE, EMPTY, key);
+  setSource(target, key, source);
   return OK;
 }
 
