@@ -73,6 +73,7 @@ const exportHelp = `kvorum export FILE [--dir DIR | --server HOST:PORT] [options
 --for SERVER        redis7, redis8 or valkey (9); default: redis7, unless fields of hashes expire, which needs redis8
 --functions         only the functions
 --newest-sibling    accepts that a key with siblings keeps only the value that GET shows
+--partial           accepts a member's directory that has only a part of the keys, or a user who may not read functions
 --replace           overwrites FILE if it exists
 
 ${serverHelp}
@@ -88,6 +89,7 @@ const exportFlags = {
   for: { type: 'string' },
   functions: { type: 'boolean' },
   'newest-sibling': { type: 'boolean' },
+  partial: { type: 'boolean' },
   replace: { type: 'boolean' },
 } as const;
 
@@ -219,6 +221,7 @@ async function runExport(args: readonly string[], env: Env): Promise<number> {
     format,
     what: values.functions === true ? 'functions' : 'everything',
     dropsSiblings: values['newest-sibling'] === true,
+    acceptsPart: values.partial === true,
     about: aboutFile(env.clock.wallMs(), readVersion(env.disk)),
     tell: tellLine,
     advance(seen, bytes) {
@@ -260,7 +263,8 @@ async function exportServer(env: Env, address: ServerAddress, options: Omit<Expo
   if (env.disk.exists(half)) env.disk.unlink(half);
   try {
     const libraries = await server.libraries(server.hasLibraries).catch((error: unknown) => {
-      options.tell(`the functions are left out: ${messageOf(error)}`);
+      if (options.acceptsPart && messageOf(error).startsWith('NOPERM')) return [];
+      options.tell(`the functions are left out: ${messageOf(error)}; see --partial`);
       return undefined;
     });
     const nowMs = (): number => env.clock.wallMs();

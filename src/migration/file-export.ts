@@ -23,6 +23,8 @@ export interface ExportOptions {
   readonly what: 'everything' | 'functions';
   /** Whether the operator has accepted that a key with siblings keeps only the newest. */
   readonly dropsSiblings: boolean;
+  /** Whether the operator has accepted that the source shows only a part of the data. */
+  readonly acceptsPart: boolean;
   /** What the file says of itself. */
   readonly about: ReadonlyMap<string, string>;
   /** Called for each key that the format cannot hold wholly. */

@@ -48,8 +48,11 @@ export async function exportFolder(
     }
     disk.rename(half, options.path);
     disk.syncDirectory(dirname(options.path));
-    if (isPartial) options.tell(`${directory} has only a part of its cluster's keys: use kvorum export --server`);
-    return { ...exported, notWhole: exported.notWhole + Number(isPartial) };
+    if (!isPartial || options.acceptsPart) return exported;
+    options.tell(
+      `${directory} has only a part of its cluster's keys: use kvorum export --server, or accept that with --partial`,
+    );
+    return { ...exported, notWhole: exported.notWhole + 1 };
   } finally {
     removeTree(disk, scratch);
     if (disk.exists(half)) disk.unlink(half);

@@ -45,18 +45,9 @@ test('a server with siblings, an index and a function', async (t) => {
 
   await t.test('an export reports functions that its user may not read', async () => {
     await runAll(server, ['ACL SETUSER keys on >secret ~* +@all -function']);
-    await reports(
-      /functions are left out: NOPERM/,
-      'export',
-      newFile(),
-      '--newest-sibling',
-      '--server',
-      server.address,
-      '--user',
-      'keys',
-      '--pass',
-      'secret',
-    );
+    const source = ['--newest-sibling', '--server', server.address, '--user', 'keys', '--pass', 'secret'];
+    await reports(/functions are left out: NOPERM.*--partial/, 'export', newFile(), ...source);
+    assert.match(await succeeds('export', newFile(), ...source, '--partial'), /^1 keys/);
   });
 
   await t.test('--prefix writes the newest sibling where no policy keeps them all', async () => {
@@ -89,5 +80,7 @@ test('a node with a part of the keys does not pass for its cluster', long(), asy
   for (const each of cluster.nodes)
     assert.match(String(await ask(each, 'MIGRATE', '127.0.0.1', node.port, 'cart:1', 1, 60_000)), /has siblings/);
   await node.kill();
-  await reports(/only a part of its cluster's keys/, 'export', newFile(), '--dir', node.directory);
+  const source = ['--dir', node.directory, '--newest-sibling'];
+  await reports(/only a part of its cluster's keys.*--partial/, 'export', newFile(), ...source);
+  assert.match(await succeeds('export', newFile(), ...source, '--partial'), /^[1-9]\d* keys/);
 });

@@ -5,12 +5,12 @@ import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { archiveField, ArchiverProcess, momentNow } from '../support/archiver-process.ts';
-import { isSettled } from '../support/cluster-process.ts';
+import { isSettled, startCluster } from '../support/cluster-process.ts';
 import { long } from '../support/long-tests.ts';
 import { freePorts, startMachine } from '../support/machine-process.ts';
 import { succeeds } from '../support/run-tool.ts';
 import { scratch } from '../support/scratch.ts';
-import { startKvorum } from '../support/server-process.ts';
+import { KVORUM_MAIN, startKvorum, startProgram } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { ask, askArchive, fails, setUp } from './archive-fixture.ts';
 
@@ -91,4 +91,26 @@ void test('a shard that comes and goes while the archiver is down leaves no gap'
   await archiver.end();
   assert.equal(await askArchive([folder], moment, ['DBSIZE']), 100);
   assert.doesNotMatch(await succeeds('backup', 'list', folder), /GAP/);
+});
+
+void test('beside a stopped archiver, cluster remove names a way on, and the archive continues', async (t) => {
+  const [cluster, folder] = [await startCluster({ nodes: 3 }), scratch()];
+  t.after(() => cluster.destroy());
+  const [staying, leaving] = [cluster.node(0), cluster.node(2)];
+  const archiveUntilNow = (): Promise<void> => {
+    const archiver = new ArchiverProcess(staying, [folder]);
+    return archiver.catchUp().finally(() => archiver.end());
+  };
+  await archiveUntilNow();
+  await ask(leaving.port, ['SET', 'k', 'unarchived']);
+  const remove = ['cluster', 'remove', leaving.address, '--replicas', '2', '--server', staying.address];
+  const tool = startProgram([process.execPath, KVORUM_MAIN, ...remove], { directory: scratch() });
+  await until(
+    () => `the tool waits:\n${tool.output}`,
+    () => tool.output.includes('--skip-archive'),
+  ).finally(() => tool.kill());
+  assert.match(await succeeds(...remove, '--skip-archive'), /removed .* from the cluster/);
+  await leaving.kill();
+  await archiveUntilNow();
+  assert.equal(await askArchive([folder], 'latest', ['GET', 'k']), 'unarchived');
 });

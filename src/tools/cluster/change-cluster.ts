@@ -31,6 +31,8 @@ export interface ClusterRequest {
   readonly changing: readonly string[];
   /** Whether the drained nodes are removed afterwards. */
   readonly removes: boolean;
+  /** Whether a node is removed without waiting until its WAL is archived. */
+  readonly skipsArchive: boolean;
   /** The server checks these three. */
   readonly replicas: string | undefined;
   readonly weight: string | undefined;
@@ -92,7 +94,7 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     for (const node of removed) {
       const contact = node.isSelf && node.shards === 1 ? request.via : node.contact;
       const takesMore = await untilDelivered(cluster, node, contact, parts);
-      await untilArchived(cluster, node, contact, parts);
+      if (!request.skipsArchive) await untilArchived(cluster, node, contact, parts);
       await forget(cluster, node);
       if (!takesMore) continue;
       await untilDelivered(cluster, node, contact, parts);
@@ -247,9 +249,11 @@ async function untilArchived(
     const waitedMs = monotonicMs(clock) - startMs;
     const lagMs = await cluster.archiveLagMs(id, contact);
     if (lagMs === undefined && isWaiting)
-      throw new Error(`${address} has WAL that is not archived, and no longer answers: start it again`);
+      throw new Error(
+        `${address} has WAL that is not archived, and no longer answers: start it again, or pass --skip-archive`,
+      );
     if ((lagMs ?? 0) <= waitedMs) return;
-    const advice = 'if no archiver is running, start it, or run kvorum backup --stop';
+    const advice = 'if no archiver is running, start it, run kvorum backup --stop, or repeat this with --skip-archive';
     if (!isWaiting) print(`waiting until the WAL of ${address} is archived; ${advice}`);
     await sleep(timers, POLL_MS);
   }

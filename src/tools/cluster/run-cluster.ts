@@ -38,6 +38,7 @@ something to change, and shows the progress. The moves go on after Ctrl-C, and y
 --replicas N    changes the replication factor in the same step
 --rate RATE     limits this and later rebalancing
 --no-wait       exits once the moves are ordered; not for remove and replace
+--skip-archive  removes a node although its WAL is not archived yet, which may leave a gap in the archive
 
 ${serverHelp}
 
@@ -52,6 +53,7 @@ const flags = {
   via: { type: 'string' },
   'dry-run': { type: 'boolean', default: false },
   'no-wait': { type: 'boolean', default: false },
+  'skip-archive': { type: 'boolean', default: false },
   replicas: { type: 'string' },
   weight: { type: 'string' },
   rack: { type: 'string' },
@@ -96,6 +98,7 @@ function parse(argv: readonly string[], parts: StatusParts): ClusterRequest | 'h
   }
   const removes = verb === 'remove' || verb === 'replace';
   if (removes && values['no-wait']) throw new Error(`${verb} must wait, because only a drained node can be removed`);
+  if (!removes && values['skip-archive']) throw new Error('--skip-archive is for remove and replace');
   if (verb === 'wait' && (replicas ?? limit) !== undefined) throw new Error('wait changes nothing: use set');
   if (new Set(names).size < names.length && verb !== 'replace') throw new Error('a node is named twice');
   for (const address of [via, ...nodes.adding]) addressOf(address);
@@ -104,6 +107,7 @@ function parse(argv: readonly string[], parts: StatusParts): ClusterRequest | 'h
     via,
     login: loginOf(values, parts),
     removes,
+    skipsArchive: values['skip-archive'],
     replicas,
     weight,
     rack,
