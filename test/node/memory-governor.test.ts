@@ -42,6 +42,17 @@ test('the cheapest remedy that is enough is used', () => {
   assert.deepEqual(outcome({ live: 800 }), [0, 1, 50]);
 });
 
+test('within the budget, free memory is returned once a minute', () => {
+  const { state, run } = rig({ live: 400 });
+  for (let minute = 0; minute < 2; minute++) {
+    state.free = 100;
+    run(599);
+    assert.equal(state.free, 100);
+    run(1);
+    assert.deepEqual([state.free, state.collections], [0, 0]);
+  }
+});
+
 test('when nothing helps, collections stay rare and the caches keep a quarter, and later they grow back', () => {
   const { state, run } = rig({ live: 5000 });
   run(100);

@@ -23,6 +23,12 @@ const MIN_CACHE_PART = 0.25;
 /** A remedy waits this many times as long as it took, so that it delays too few requests to show in their p99. */
 const PAUSE_FACTOR = 200;
 
+/**
+ * malloc keeps the peak of each thread's arena, so a node would grow with every rare burst until it met its budget. Within the
+ * budget, it returns its free memory this often.
+ */
+const ROUTINE_TRIM_MS = 60_000;
+
 export interface GovernorOptions {
   readonly machine: Pick<Machine, 'memory' | 'collect' | 'trim'>;
   readonly clock: Pick<Clock, 'monotonicUs'>;
@@ -35,6 +41,7 @@ export interface GovernorOptions {
 export class MemoryGovernor {
   readonly #options: GovernorOptions;
   #cachePart = 1;
+  #checks = 0;
   readonly #notBeforeMs = { trim: 0, collect: 0 };
 
   constructor(options: GovernorOptions) {
@@ -45,6 +52,7 @@ export class MemoryGovernor {
     const { budgetBytes, cacheBytes } = this.#options;
     if (this.#usage() <= 1) {
       this.#scale(this.#cachePart + GROWTH);
+      if (++this.#checks % (ROUTINE_TRIM_MS / GOVERNOR_INTERVAL_MS) === 0) this.#apply('trim');
       return;
     }
     this.#apply('trim');
