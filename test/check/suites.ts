@@ -332,9 +332,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     ],
   },
   packages: {
-    about: 'the npm and Debian packages, the image and the Helm chart',
+    about: 'the npm and Debian packages, each supported Node.js, the image and the Helm chart',
     steps: () => [
       programStep('alone', 'test/packages/npm-package'),
+      programStep('alone', 'test/packages/node-versions', 'micromamba', 'tar'),
       programStep('alone', 'test/packages/debian', 'network namespaces', 'debhelper', 'systemd', 'git history'),
       programStep('alone', 'test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
     ],

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { freePort } from '../support/free-port.ts';
 import { startServer } from '../support/server-process.ts';
+import { sdkIn } from './aws-sdk.ts';
 import { CHECKOUT, eventually, run } from './sandbox.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'kvorum-install-'));
@@ -43,6 +44,8 @@ for (const [name, specifier] of Object.entries(SOURCES)) {
     await run('npm', ['install', '--no-audit', '--no-fund', await specifier(), ...others], { cwd });
     await run('npx', ['tsc', '--strict', '--module', 'nodenext', '--types', 'node', 'application.ts'], { cwd });
     assert.match(readFileSync(join(cwd, 'node_modules/kvorum/packaging/kvorum.conf'), 'utf8'), /^dir /m);
+
+    assert.deepEqual(sdkIn(cwd), sdkIn(CHECKOUT));
 
     const consolePort = await freePort();
     const flags = ['--console-port', String(consolePort)];

@@ -58,6 +58,8 @@ const PROBES = {
     debianPackage: 'linux-image-cloud-amd64',
     isForSuites: true,
   },
+  /** It installs other versions of Node.js from conda-forge. */
+  micromamba: { command: ['micromamba', '--version'], isForSuites: true },
   helm: { command: ['helm', 'version'], isForSuites: true },
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },
