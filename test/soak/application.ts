@@ -1,25 +1,30 @@
 /** Runs the clients of a soak, and records their latency and errors. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Request } from '../bench/patterns/pattern.ts';
 import type { Prng } from '../sim/prng.ts';
 import { until } from '../support/until.ts';
-import { Client, PASSWORD, type Unavailable, unavailable } from './client.ts';
+import { Client, type Exchange, PASSWORD, unavailable } from './client.ts';
+import type { Pace } from './pace.ts';
 import type { Site } from './site.ts';
 
 /** The scripts of a restricted user take other paths. */
 const USERS = { app: ['+@all', '-@admin'], batch: ['+@all'] };
 
+/** These steps take a machine down without moving its clients, so they count as faults. */
+const OUTAGES = ['upgrade', 'restart', 'replace'];
+
 export class Application {
   readonly site: Site;
   readonly random: Prng;
-  readonly pace: number;
+  readonly pace: Pace;
+  /** The number of failed requests that no fault explains. */
+  unexcused = 0;
   private waitsMs: number[] = [];
   private clients = 0;
   private running = 0;
   private isStopped = false;
 
-  constructor(site: Site, random: Prng, pace: number) {
+  constructor(site: Site, random: Prng, pace: Pace) {
     this.pace = pace;
     this.site = site;
     this.random = random;
@@ -41,7 +46,7 @@ export class Application {
     return new Client({
       user: number % 3 === 0 ? 'app' : 'batch',
       chooseHost: () => (isLoyal() ? site.veteran : this.random.pick(site.others.filter(({ isUp }) => isUp))).host,
-      observe: (requests, sentMs, failure) => this.observe(requests, sentMs, failure),
+      observe: (exchange) => this.observe(exchange),
     });
   }
 
@@ -50,7 +55,7 @@ export class Application {
     const client = this.newClient();
     const loop = async (): Promise<never> => {
       for (;;) {
-        await sleep((pauseMs / this.pace) * (0.5 + this.random.next()));
+        await sleep((pauseMs / this.pace.value) * (0.5 + this.random.next()));
         if (this.isStopped) continue;
         this.running++;
         client.recycle();
@@ -77,13 +82,29 @@ export class Application {
     return waitsMs.sort((a, b) => a - b);
   }
 
-  private observe(requests: readonly Request[], sentMs: number, failure: Unavailable | undefined): void {
+  private observe(exchange: Exchange): void {
+    const { host, requests, sentMs, failure } = exchange;
     const { timeline } = this.site;
+    const waitMs = performance.now() - sentMs;
     timeline.count('commands', requests.length);
-    this.waitsMs.push(performance.now() - sentMs);
+    this.waitsMs.push(waitMs);
     if (failure === undefined) return;
-    const [word] = failure.message.split(' ');
-    timeline.count(`failed requests ${timeline.wasDisturbed(sentMs) ? 'during' : 'outside'} faults: ${word}`);
-    timeline.append('clients', `${new Date().toISOString()} ${failure.message}`);
+    const [word = ''] = failure.message.split(' ');
+    const excuse = this.excuseFor(word, exchange);
+    const text = `${host} after ${waitMs.toFixed(0)} ms: ${failure.message}`;
+    timeline.count(`failed requests ${excuse ?? 'outside faults'}: ${word}`);
+    timeline.append('clients', `${new Date().toISOString()} ${text}`);
+    if (excuse !== undefined) return;
+    this.unexcused++;
+    timeline.note(`VIOLATION: a request has failed outside faults, at ${text}`);
+  }
+
+  private excuseFor(word: string, { host, soundMs }: Exchange): string | undefined {
+    const { timeline, hosts } = this.site;
+    if (timeline.wasDisturbed(soundMs, OUTAGES)) return 'during faults';
+    // As in Redis, scripts are not stored, and the client loads them again.
+    if (word === 'NOSCRIPT') return 'at a new process';
+    const isRemoved = hosts.every((each) => each.host !== host);
+    return isRemoved && ['disconnected', 'CLUSTERDOWN'].includes(word) ? 'at a removed machine' : undefined;
   }
 }

@@ -45,16 +45,26 @@ export async function insist<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+export interface Exchange {
+  readonly host: string;
+  readonly requests: readonly Request[];
+  readonly sentMs: number;
+  /** The cause of a failure lies after this time. That is before `sentMs` if the connection was lost while it was idle. */
+  readonly soundMs: number;
+  readonly failure: Unavailable | undefined;
+}
+
 export interface ClientOptions {
   readonly user: string;
   chooseHost(): string;
-  observe?(requests: readonly Request[], sentMs: number, failure: Unavailable | undefined): void;
+  observe?(exchange: Exchange): void;
 }
 
 export class Client implements Connection {
   private readonly options: ClientOptions;
   private connection: Promise<RawClient> | undefined;
   private openedMs = 0;
+  private answeredMs = 0;
   private host = '';
 
   constructor(options: ClientOptions) {
@@ -72,7 +82,11 @@ export class Client implements Connection {
     }, PATIENCE_MS);
     const result = await this.send(requests).catch(unavailable);
     clearTimeout(timer);
-    this.options.observe?.(requests, sentMs, result instanceof Unavailable ? result : undefined);
+    const failure = result instanceof Unavailable ? result : undefined;
+    const soundMs =
+      failure?.message === 'disconnected' ? Math.min(sentMs, Math.max(this.openedMs, this.answeredMs)) : sentMs;
+    this.options.observe?.({ host: this.host, requests, sentMs, soundMs, failure });
+    if (failure === undefined) this.answeredMs = performance.now();
     if (!(result instanceof Unavailable)) return result;
     this.close();
     throw result;

@@ -29,8 +29,6 @@ export interface HostOptions {
   readonly number: number;
   readonly timeline: Timeline;
   readonly start: NodeOptions & { readonly directory: string };
-  /** Whether an error is explained by something other than this machine's disk. */
-  isExplained(line: string): boolean;
 }
 
 export class Host {
@@ -162,7 +160,7 @@ export class Host {
     const { timeline } = this.options;
     timeline.append(this.name, line);
     if (!isErrorLine(line)) return;
-    if (this.options.isExplained(line) || (performance.now() < this.fullUntilMs && DISK_ERRORS.test(line)))
+    if (performance.now() < this.fullUntilMs && DISK_ERRORS.test(line))
       timeline.count('logged errors with an explanation');
     else timeline.violate(new Error(`${this.name} has logged an error that no fault explains: ${line}`));
   }

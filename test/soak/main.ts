@@ -13,7 +13,7 @@ const HELP = `npm run suite -- soak [options]
   --minutes N        after this time no step or fault begins (default 20)
   --seed N           repeats the choices, but not the timing
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
-  --pace SHARE       divides the pauses of clients, chores and faults (default 1)
+  --pace SHARE       divides the pauses of clients and chores (default: what the machine sustains)
   --no-upgrade       founds the cluster with this build, which leaves a short run more time for faults
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
 It needs root. The steps, the logs and a chart are left in .check/soak/SEED. The exit code is 1 after a violation.`;
@@ -25,14 +25,15 @@ const { values } = commandLine(
       minutes: { type: 'string', default: '20' },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
       reshaping: { type: 'string', default: '0.4' },
-      pace: { type: 'string', default: '1' },
+      pace: { type: 'string' },
       'no-upgrade': { type: 'boolean', default: false },
       plant: { type: 'string' },
     },
   },
   ['minutes', 'seed', 'reshaping', 'pace'],
 );
-if (!(Number(values.pace) > 0)) refuse('--pace must be above 0');
+const pace = values.pace === undefined ? undefined : Number(values.pace);
+if (pace !== undefined && !(pace > 0)) refuse('--pace must be above 0');
 const plant =
   values.plant === undefined ? undefined : (PLANTS[values.plant] ?? refuse(`there is no plant ${values.plant}`));
 
@@ -47,7 +48,7 @@ async function soak(): Promise<number> {
     seed: Number(values.seed),
     lengthMs: 60_000 * Number(values.minutes),
     reshaping: Number(values.reshaping),
-    pace: Number(values.pace),
+    pace,
     upgrades: !values['no-upgrade'],
   };
   const run = new Soak(new Site(timeline, installPackage(plant)), plan);

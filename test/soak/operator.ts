@@ -13,7 +13,7 @@ import type { Host } from './host.ts';
 import type { Site } from './site.ts';
 
 const MIN_HOSTS = 3;
-const REST_MS = { shape: 5_000, chores: 25_000, faults: 15_000 };
+const REST_MS = { shape: 5_000, chores: 25_000, faults: 25_000 };
 const POLICIES = ['cache: LEVEL one', 'cache: LEVEL available TTL 60000', 'page: ORDERED', 'session: CHANGES'];
 
 type Deed = () => Promise<unknown>;
@@ -52,7 +52,7 @@ export class Operator {
   }
 
   reshape(random: Prng, untilMs: number): Promise<void> {
-    return deal(random, REST_MS.shape, untilMs, [
+    return deal(random, () => REST_MS.shape, untilMs, [
       () => (this.site.hosts.length > MIN_HOSTS ? this.remove(random) : this.add()),
       () => this.replace(random),
       () => this.changeShards(random),
@@ -65,7 +65,7 @@ export class Operator {
     const { backups, site } = this;
     const chore = (name: string, work: () => Promise<unknown>) => () =>
       this.chores.take(() => this.step(name, '', work));
-    return deal(random, REST_MS.chores / this.application.pace, untilMs, [
+    return deal(random, () => REST_MS.chores / this.application.pace.value, untilMs, [
       chore('snapshot', () => backups.snapshot()),
       chore('moment', () => backups.restoreMoment(random.next())),
       chore('verify', () => backups.verify()),
@@ -99,7 +99,7 @@ export class Operator {
       cuts = random.pick([outwards, inwards, [...outwards, ...inwards]]);
       for (const [from, to] of cuts) site.bridge.cut(from, to);
     };
-    return deal(random, REST_MS.faults / this.application.pace, untilMs, [
+    return deal(random, () => REST_MS.faults, untilMs, [
       fault(
         'kill',
         (host) => host.kill(),
@@ -228,10 +228,10 @@ export class Operator {
 }
 
 /** Does the deeds in shuffled rounds, so that even a short run has most kinds. It begins none after `untilMs`. */
-async function deal(random: Prng, restMs: number, untilMs: number, deeds: readonly Deed[]): Promise<void> {
+async function deal(random: Prng, restMs: () => number, untilMs: number, deeds: readonly Deed[]): Promise<void> {
   for (;;) {
     for (const deed of random.shuffle([...deeds])) {
-      await sleep(Math.max(0, Math.min(2 * restMs * random.next(), untilMs + 1 - performance.now())));
+      await sleep(Math.max(0, Math.min(2 * restMs() * random.next(), untilMs + 1 - performance.now())));
       if (performance.now() >= untilMs) return;
       await deed();
     }

@@ -19,6 +19,14 @@ export const PLANTS: Readonly<Record<string, Patch>> = {
     find: '[...converged].sort((a, b) => a - b)',
     replace: '[...converged]',
   },
+  // One GETDEL in twenty gets an error that would be right during a fault.
+  'stray-error': {
+    file: 'dispatch/dispatch.js',
+    find: 'execute(client, given, follows = false) {',
+    replace: `execute(client, given, follows = false) {
+      if (given.text(0) === 'GETDEL' && Math.random() < 0.05)
+        given = given.constructor.of('EVAL', 'return redis.error_reply("NOQUORUM planted")', '0');`,
+  },
   // One SET in a hundred is acknowledged, but has changed another key.
   'lost-write': {
     file: 'dispatch/dispatch.js',

@@ -81,9 +81,6 @@ export class Site {
       number,
       timeline: this.timeline,
       start: { ...place, main, flags, directory: join(this.directory, `m${number}`) },
-      // The purge of release 53a3ffc2 names its slots in the wrong order.
-      isExplained: (line) =>
-        /"method":"TREE".*malformed message/.test(line) && this.hosts.some((each) => each.main !== this.main),
     });
     await host.start();
     return host;

@@ -11,6 +11,7 @@ import { soakChart } from './chart.ts';
 import { Documents } from './documents.ts';
 import { startEveryday } from './everyday.ts';
 import { Operator } from './operator.ts';
+import { Pace } from './pace.ts';
 import { Payments } from './payments.ts';
 import { Registers } from './registers.ts';
 import { MIN_STEADY_MS, Resources } from './resources.ts';
@@ -24,8 +25,8 @@ export interface Plan {
   readonly lengthMs: number;
   /** The share of the time in which the operator changes the cluster's shape. */
   readonly reshaping: number;
-  /** The pauses of clients, chores and faults are divided by this. */
-  readonly pace: number;
+  /** Without one, the soak finds the pace that the machine sustains. */
+  readonly pace: number | undefined;
   /** Whether the cluster is founded with the last release. */
   readonly upgrades: boolean;
 }
@@ -44,7 +45,8 @@ export class Soak {
     const { site, plan } = this;
     const random = new Prng(plan.seed);
     await this.found();
-    const application = new Application(site, random.split('application'), plan.pace);
+    const pace = new Pace(plan.pace);
+    const application = new Application(site, random.split('application'), pace);
     await application.createUsers();
     await startEveryday(application);
     const payments = new Payments(application);
@@ -58,7 +60,11 @@ export class Soak {
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
 
     const [reshapedMs] = await Promise.all([
-      operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => performance.now()),
+      operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => {
+        pace.hold();
+        return performance.now();
+      }),
+      pace.adjust(site),
       operator.doChores(random.split('chores'), plan.lengthMs),
       operator.injectFaults(random.split('faults'), plan.lengthMs),
     ]);
@@ -69,6 +75,7 @@ export class Soak {
     await backups.restoreMoment(random.next());
     await site.healed();
     this.judge(resources, reshapedMs + SETTLING_MS, endMs);
+    assert.ok(application.unexcused === 0, `${application.unexcused} requests have failed outside faults`);
   }
 
   report(): void {
