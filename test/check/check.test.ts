@@ -75,7 +75,17 @@ void test('successive commits run every test file, and each runs the fixed set',
   );
   for (const steps of turns) {
     const required = steps.flatMap(({ name, isRequired }) => (isRequired === true ? [name] : []));
-    for (const part of [/compat.test$/, /compat.* three nodes/, /access\/walk/, /combined/, /nemesis/, /released/])
+    const protocols = [/lease/, /batches/, /hedging/, /one-failure/];
+    for (const part of [
+      ...protocols,
+      /soak/,
+      /compat.test$/,
+      /compat.* three nodes/,
+      /access\/walk/,
+      /combined/,
+      /nemesis/,
+      /released/,
+    ])
       assert.ok(
         required.some((name) => part.test(name)),
         String(part),

@@ -5,6 +5,13 @@ import { usualSeconds } from './durations.ts';
 import { programStep, type Step, testStep } from './steps.ts';
 import { COMPAT_ON_THREE_NODES } from './suites.ts';
 
+/** The simulations of batches, leases, hedging and one failure. */
+const PROTOCOLS = [
+  ['batches', 'batch-faults', 'pipelines', 'shared-claims', 'silent-replica'],
+  ['journal', 'journal-flush', 'wide-journal', 'lease-failures', 'lease-opening', 'moving-leases'],
+  ['hedging', 'late-node', 'one-failure'],
+].flat();
+
 /** The steps that run on every commit. */
 const FIXED: readonly Step[] = [
   testStep('redis-compat-tests/compat.test'),
@@ -12,12 +19,13 @@ const FIXED: readonly Step[] = [
   testStep('test/access/walk.test'),
   testStep('test/docs/references.test'),
   testStep('test/sim/node/combined.test'),
+  ...PROTOCOLS.map((name) => testStep(`test/sim/node/${name}.test`)),
   testStep('test/sim/archive/archive.test'),
   programStep('simulated', 'test/sim/cost/main'),
   programStep('simulated', 'test/sim/cost/patterns-main'),
   testStep('test/nemesis/nemesis.test'),
   programStep('alone', `test/released/main --release ${LAST_RELEASE} --rounds 1 --untimed`, 'git history'),
-  programStep('alone', 'test/soak/main --minutes 3 --seed 1 --pace 0.5 --no-upgrade', 'network namespaces', 'tar'),
+  programStep('alone', 'test/soak/main --minutes 3 --seed 1 --no-upgrade', 'network namespaces', 'tar'),
 ];
 
 /** Every test file runs at least once in so many successive commits. */
