@@ -160,7 +160,10 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
 
   set isBlocked(value: boolean) {
     this.blocked = value;
-    if (value) this.park();
+    if (!value) return;
+    this.park();
+    // Further messages are sent at once, and must not overtake these.
+    this.sendBehind();
   }
 
   park(): void {
