@@ -592,6 +592,7 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
       client.cluster.noteUnlistedWrite();
       return this.several.change(client, command, words, beyond);
     }
+    if (planned.kind === plan.READ) return this.several.read(client, command, words, () => QUORUM, false);
     const run = this.part(client, command, words, planned.keyAt);
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();

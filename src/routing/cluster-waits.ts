@@ -13,6 +13,7 @@
  *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
  * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes. A new command
  *   first tries its rows out of turn, like one that does not block.
+ * - XREAD and XREADGROUP first read all their streams at once, as without BLOCK, unless some have no majority.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
  *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
  *   between or, which is logged, if the outcome of the second change is uncertain.
@@ -158,15 +159,8 @@ export class ClusterWaits implements SharedWaits {
     if (failure !== undefined || !client.connection.isOpen) return failure ?? NULL_ARRAY;
     const reply = await this.wait({ ...blocking, args, type: typeIn(type) }, timeoutMs);
     if (!isNothing(reply) || !client.connection.isOpen) return reply;
-    const places = keyIndexes(command, args);
-    for (let from = 0; from < places.length; from += KEYS_AT_ONCE) {
-      const looks = places
-        .slice(from, from + KEYS_AT_ONCE)
-        .map((at) => this.rows.runUncounted(client, blocks.only(args, at)));
-      const found = (await Promise.all(looks)).find((each) => !isNothing(each));
-      if (found !== undefined) return found instanceof ErrorReply ? reply : found;
-    }
-    return reply;
+    const found = await this.rows.runUncounted(client, args);
+    return isNothing(found) || found instanceof ErrorReply ? reply : found;
   }
 
   private wait(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
@@ -265,7 +259,9 @@ export class ClusterWaits implements SharedWaits {
   }
 
   private async firstPass(waiter: Waiter, rows: readonly RowName[]): Promise<void> {
-    const { blocks, places } = waiter;
+    const { blocks, places, command, args } = waiter;
+    const readsSeveral = !isConsumed(blocks) && keyIndexes(command, args).length > 1;
+    if (readsSeveral && (await this.tryAll(waiter, rows))) return;
     const readFirst = async (row: RowName, at: number): Promise<Reply | undefined> => {
       const isLikelyMissing = places.length > FEW_KEYS || this.watch.get(row)?.isQuiet === true;
       return isLikelyMissing && blocks.gone === undefined && this.rows.hasMajority(row)
@@ -283,6 +279,28 @@ export class ClusterWaits implements SharedWaits {
         else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, row, at, true);
       }
     }
+  }
+
+  /** Runs the whole command. Returns false if that was not possible, and has had no effect. */
+  private async tryAll(waiter: Waiter, rows: readonly RowName[]): Promise<boolean> {
+    const { client, blocks, args, beyond } = waiter;
+    if (this.isFinishing || !rows.every((row) => this.rows.hasMajority(row))) return false;
+    const { clock } = this.server.env;
+    const startUs = clock.monotonicUs();
+    const reply = await this.rows.runUncounted(client, args, beyond);
+    if (isOutage(reply)) return false;
+    if (!isNothing(reply)) this.handOut(waiter, reply, clock.monotonicUs() - startUs);
+    else if (blocks.dependsOnTime?.(args) === true) for (const row of rows) this.poll(row, retryMs.UPKEEP);
+    return true;
+  }
+
+  /** Returns false if the client has gone. */
+  private handOut(waiter: Waiter, reply: Reply, workUs: number): boolean {
+    this.handedOutMs = monotonicMs(this.server.env.clock);
+    if (!this.isWaiting(waiter)) return false;
+    // That time was spent waiting for other nodes.
+    this.blocked.end(waiter, reply, workUs, 0, 0);
+    return true;
   }
 
   /** Reads the row's type, and serves the waiters that it concerns. */
@@ -375,10 +393,8 @@ export class ClusterWaits implements SharedWaits {
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
-    this.handedOutMs = monotonicMs(this.server.env.clock);
-    // That time was spent waiting for other nodes.
-    if (this.isWaiting(waiter)) this.blocked.end(waiter, told, workUs, 0, 0);
-    else if (!(reply instanceof ErrorReply)) void this.tracked(this.putBack(waiter, at, reply));
+    if (!this.handOut(waiter, told, workUs) && !(reply instanceof ErrorReply))
+      void this.tracked(this.putBack(waiter, at, reply));
     return true;
   }
 

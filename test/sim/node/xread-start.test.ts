@@ -99,3 +99,17 @@ scenario('a pop that counts as blocked is not overtaken by a later one', async (
   await stage.ask(0, 'RPUSH', 'jobs', 'a', 'b');
   assert.deepEqual([await firstOf(stage, first), await firstOf(stage, second)], ['[$jobs $a]', '[$jobs $b]']);
 });
+
+scenario(
+  'a blocking read returns all streams that have entries, or takes nothing if one lacks the group',
+  async (seed) => {
+    const stage = await open(3, seed);
+    const say = (line: string): Promise<ReplyText | undefined> => stage.ask(0, ...line.split(' '));
+    for (const key of ['orders', 'mails'])
+      await stage.askAll(1, [adding(key, '1-1'), adding(key, '2-2'), ['XGROUP', 'CREATE', key, 'team', '0']]);
+    const both = '[[$orders [[$1-1 [$field $value]]]] [$mails [[$1-1 [$field $value]]]]]';
+    assert.equal(await say('XREAD COUNT 1 BLOCK 100 STREAMS orders mails 0 0'), both);
+    assert.match((await say('XREADGROUP GROUP team me BLOCK 100 STREAMS orders none > >')) ?? '', /^-NOGROUP/);
+    assert.equal(await say('XREADGROUP GROUP team me COUNT 1 BLOCK 100 STREAMS orders mails > >'), both);
+  },
+);
