@@ -758,7 +758,6 @@ export class Dispatcher {
       if (command.run !== undefined) reply = command.run(view, args, context);
       else reply = inOneGo((command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
     } catch (thrown) {
-      if (thrown instanceof Resting && before !== undefined) notify.collect(view, command, args, before);
       if (thrown instanceof Miss || thrown instanceof Resting) throw thrown;
       // A command on rows may be half staged, so its unexpected exception abandons the whole EXEC.
       reply = errorReplyOf(command.access === 'none' ? asFault(thrown, command.name, log) : thrown, log);

@@ -30,12 +30,11 @@ export function* readSnapshot<T>(view: View, row: Row, read: SlicedRead<T>): Sli
  */
 export function readAtOnce<T>(view: View, row: Row, read: SlicedRead<T>): T {
   const elements = view.elements(row);
-  const { base, count, meta } = elements;
-  const slices = read(
-    base instanceof CellElements ? new Elements(row, base.detached(), count, meta, elements) : elements,
-  );
+  const reader = elements.base instanceof CellElements ? elements.readerOn(elements.base.detached()) : elements;
+  const slices = read(reader);
   for (;;) {
     const step = slices.next();
+    elements.shadowed = reader.shadowed;
     if (step.done === true) return step.value;
     const wait = step.value;
     if (wait === undefined) continue;

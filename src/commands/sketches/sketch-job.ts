@@ -114,7 +114,10 @@ export function putAll(elements: Elements, from: Elements): void {
   elements.meta = from.meta;
 }
 
-export function unpack(packed: Uint8Array, row = { dirty: false, replaced: false, isSeen: false }): Elements {
+export function unpack(
+  packed: Uint8Array,
+  row = { dirty: false, changes: 0, replaced: false, isSeen: false },
+): Elements {
   const { count, meta, end } = readCollectionHead(packed);
   return new Elements(row, new PackedElements(packed, end), count, meta);
 }
@@ -122,7 +125,7 @@ export function unpack(packed: Uint8Array, row = { dirty: false, replaced: false
 /** The worker thread's side of `operate`. */
 export function runSketchJob({ settings, inputs }: Job): JobValue {
   const { name, increments } = JSON.parse(settings) as Omit<Operation<Name>, 'items'>;
-  const row = { dirty: false, replaced: false, isSeen: false };
+  const row = { dirty: false, changes: 0, replaced: false, isSeen: false };
   const elements = unpack(inputs.at(-1) as Uint8Array, row);
   const result = OPERATIONS[name](elements, inputs.slice(0, -1) as Items, increments);
   if (!row.dirty) return { result };

@@ -29,12 +29,13 @@ import { Emitter } from '../../util/emitter.ts';
 
 /** A row before one of the commands of an EXEC. */
 interface RowBefore {
-  readonly isDirty: boolean;
+  /** -1 if the row was unchanged. */
+  readonly changes: number;
   readonly isLive: boolean;
   readonly expiresAtMs: number;
   /** What was staged in its elements, and how many ranges were deleted. */
   readonly staged: number;
-  readonly dropped: number;
+  readonly lastDropped: object | undefined;
 }
 
 const NONE: readonly never[] = [];
@@ -90,34 +91,33 @@ export class NotifyFeed {
     if (this.notes.length > 0) this.notes = [];
   }
 
-  /** To be called before each of several commands that share a view. */
+  /** To be called before each of several commands that share a view. The result gathers the rows that the command uses. */
   mark(view: View): ReadonlyMap<Row, RowBefore> {
     const before = new Map<Row, RowBefore>();
-    for (let i = 0; i < view.rowCount; i++) {
-      const row = view.rows[i] as Row;
+    view.onRow = (row) => {
+      if (before.has(row)) return;
       const { staged = NONE, dropped = NONE } = row.elements ?? {};
       before.set(row, {
-        isDirty: row.dirty,
+        changes: row.dirty ? row.changes : -1,
         isLive: row.live,
         expiresAtMs: row.expiresAtMs,
         staged: staged.length,
-        dropped: dropped.length,
+        lastDropped: dropped.at(-1),
       });
-      row.dirty = false;
-    }
+    };
     return before;
   }
 
   /** To be called after a command has run over its view, before the commit. `before`: the result of `mark`. */
   collect(view: View, command: AnyCommand, args: Args, before?: ReadonlyMap<Row, RowBefore>): void {
+    view.onRow = undefined;
+    if (command.runs !== undefined) return;
     const touched: TouchedRow[] = [];
-    const isComposed = command.runs !== undefined;
-    for (let i = 0; i < view.rowCount; i++) {
-      const row = view.rows[i] as Row;
+    for (const row of before?.keys() ?? view.rows.slice(0, view.rowCount)) {
       const known = before?.get(row);
       const isPast = isPastBefore(row, view.expiryMs);
       const wasLive = known?.isLive ?? (row.counted && !isPast);
-      if (row.dirty && !isComposed) {
+      if (row.dirty && row.changes !== known?.changes) {
         const wasExpired = row.counted && isPast && !row.isExpiryNoted;
         const { staged = NONE, dropped = NONE } = row.elements ?? {};
         touched.push({
@@ -128,13 +128,12 @@ export class NotifyFeed {
           wasExpired,
           hasLostFields: row.hasLostFields,
           changes: known === undefined ? staged : staged.slice(known.staged),
-          hasDropped: dropped.length > (known?.dropped ?? 0),
+          hasDropped: dropped.length > 0 && dropped.at(-1) !== known?.lastDropped,
         });
         row.isExpiryNoted = true;
         row.hasLostFields = false;
       }
-      if (known?.isDirty === true) row.dirty = true;
-      if (!wasLive && !isComposed) this.collectMiss(view, command, row);
+      if (!wasLive) this.collectMiss(view, command, row);
     }
     if (touched.length > 0) addNotes(this.notes, command, args, touched, view.expiryMs);
   }

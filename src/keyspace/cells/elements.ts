@@ -14,11 +14,12 @@
  */
 
 import { assert } from '../../util/assert.ts';
-import { type Bytes, compareBytes, copyOf, EMPTY, latin1 } from '../../util/bytes.ts';
+import { type Bytes, compareBytes, copyOf, EMPTY, latin1, pooledCopy } from '../../util/bytes.ts';
 import { budget } from '../../util/budget.ts';
 import { Miss } from '../rows/miss.ts';
 import { packCollection, PackedElements, readCollectionHead } from './element-pack.ts';
 import type { ElementBase, ElementSteps, PackedElement, TagRange } from './element-steps.ts';
+import { SortedTree } from '../../util/sorted-tree.ts';
 
 /** Tag of the elements that are counted: fields, members, list positions, entries. Tags go from here to 0xfe. */
 export const ELEMENT = 0x10;
@@ -47,16 +48,25 @@ export interface EarlierChanges {
   readonly staged: readonly StagedElement[];
   readonly dropped: readonly DroppedRange[];
   /** What the scans of those commands have found out, if that is still known. See `Elements`. */
-  readonly sorted?: readonly StagedElement[];
-  readonly shadowed?: Shadowed | undefined;
+  readonly sorted?: SortedChanges | undefined;
+  readonly shadowed?: readonly Shadowed[];
 }
 
-/** A scan of this range has found that every stored element before `first` has a staged change. */
+/** The first `count` staged changes in the order of their keys. The tree has copies, so that a scan sees no later value. */
+export interface SortedChanges {
+  readonly tree: SortedTree<StagedElement>;
+  readonly count: number;
+  /** The changes that have got another value since. */
+  readonly revised: StagedElement[];
+}
+
+/** A scan of this range has found that every stored element before `first` has a staged change, or is dropped. */
 export interface Shadowed {
   readonly tag: number;
   readonly reverse: boolean;
   /** The bound at which the scan began. */
   readonly start: Uint8Array | undefined;
+  /** A bound like `start`, so in a reverse scan it is exclusive. */
   readonly first: Uint8Array;
 }
 
@@ -67,8 +77,14 @@ const NO_RANGES: readonly DroppedRange[] = [];
 /** Up to this many changes are spliced into the packed bytes one by one; for more, all elements are packed again. */
 const SPLICED_CHANGES = 4;
 
-/** Up to this many new changes are inserted into the sorted list. With more, the whole list is sorted again. */
-const INSERTED_CHANGES = 16;
+const NOT_SHADOWED: readonly Shadowed[] = [];
+const NO_TREE = new SortedTree<StagedElement>({
+  compare: compareElements,
+  isTombstone: ({ value }) => value === undefined,
+});
+
+/** A loop in a script may scan several tags, and from both ends. */
+const MAX_SHADOWED = 8;
 
 /**
  * A map of the changes is built once there are more than LINEAR_CHANGES, and they have been searched more than
@@ -80,6 +96,7 @@ const LINEAR_SEARCHES = 16;
 /** The flags of a row that a change of its elements sets. */
 export interface TouchedRow {
   dirty: boolean;
+  changes: number;
   replaced: boolean;
   isSeen: boolean;
 }
@@ -97,10 +114,10 @@ export class Elements {
   dropped: readonly DroppedRange[] = NO_RANGES;
   private places: Map<string, StagedElement> | undefined = undefined;
   private searches = 0;
-  /** A prefix of `staged`, sorted by key for scans. */
-  sorted: StagedElement[] = NO_CHANGES;
+  /** It is brought up to date by each scan. */
+  sorted: SortedChanges | undefined = undefined;
   /** With this, each of many pops in one view or one ACCEPT need not pass the elements that the others have taken. */
-  shadowed: Shadowed | undefined = undefined;
+  shadowed = NOT_SHADOWED;
   readonly earlier: EarlierChanges | undefined;
   /** The key that was last looked up in `places`. Most keys are looked up twice in a row. */
   private namedKey: Uint8Array | undefined = undefined;
@@ -116,8 +133,8 @@ export class Elements {
     this.metaBytes = meta;
     this.earlier = before;
     if (before === undefined) return;
-    this.sorted = before.sorted?.slice() ?? NO_CHANGES;
-    this.shadowed = before.shadowed;
+    this.sorted = before.sorted && { ...before.sorted, revised: before.sorted.revised.slice() };
+    this.shadowed = before.shadowed ?? NOT_SHADOWED;
     this.staged = before.staged.slice();
     this.dropped = before.dropped.slice();
   }
@@ -129,9 +146,35 @@ export class Elements {
     this.dropped = NO_RANGES;
     this.places = undefined;
     this.searches = 0;
-    this.sorted = NO_CHANGES;
-    this.shadowed = undefined;
+    this.sorted = undefined;
+    this.shadowed = NOT_SHADOWED;
     this.namedKey = undefined;
+  }
+
+  /** Returns the same elements over an equal base, without copying the changes. It serves reads until the next change. */
+  readerOn(base: ElementBase): Elements {
+    const reader = new Elements(this.row, base, this.count, this.meta);
+    this.tree();
+    reader.staged = this.staged;
+    reader.dropped = this.dropped;
+    reader.places = this.places;
+    reader.sorted = this.sorted;
+    reader.shadowed = this.shadowed;
+    return reader;
+  }
+
+  /** Gives the changes from `first` on their own bytes, since those that a command has staged are valid only in its tick. */
+  detach(first: number): void {
+    const { staged } = this;
+    for (let i = first; i < staged.length; i++) {
+      const change = staged[i] as StagedElement;
+      change.key = pooledCopy(change.key);
+      change.value &&= pooledCopy(change.value);
+    }
+    if (this.sorted === undefined || this.sorted.count <= first) return;
+    // The tree still refers to the lent bytes.
+    this.sorted = first === 0 ? undefined : { ...this.sorted, count: first };
+    if (first > 0) this.tree();
   }
 
   get meta(): Bytes {
@@ -170,7 +213,7 @@ export class Elements {
       return !stored;
     }
     const isNew = staged.value === undefined;
-    staged.value = value;
+    this.revise(staged, value);
     this.touch();
     if (isNew) this.counted(tag, 1);
     return isNew;
@@ -180,7 +223,7 @@ export class Elements {
   add(tag: number, key: Uint8Array, value: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, value, false);
-    else staged.value = value;
+    else this.revise(staged, value);
     this.touch();
     this.counted(tag, 1);
   }
@@ -190,7 +233,6 @@ export class Elements {
     assert(this.staged.length === 0, 'addRising() requires that no changes are staged');
     budget.step(keys.length);
     this.staged = keys.map((key, i) => ({ tag, key, value: valueAt(i), stored: false }));
-    this.sorted = this.staged.slice();
     this.places = undefined;
     this.touch();
     if (tag === ELEMENT) this.count += keys.length;
@@ -200,7 +242,7 @@ export class Elements {
   replace(tag: number, key: Uint8Array, value: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, value, true);
-    else staged.value = value;
+    else this.revise(staged, value);
     this.touch();
   }
 
@@ -219,7 +261,7 @@ export class Elements {
   drop(tag: number, key: Uint8Array): void {
     const staged = this.change(tag, key);
     if (staged === undefined) this.stage(tag, key, undefined, true);
-    else staged.value = undefined;
+    else this.revise(staged, undefined);
     this.touch();
     this.counted(tag, -1);
   }
@@ -239,36 +281,33 @@ export class Elements {
 
   /** Deletes the elements in a range at a cost that does not grow with their number, which the caller must know. */
   dropRange(range: DroppedRange, count: number): void {
-    for (const each of this.staged) if (isIn(range, each.tag, each.key)) each.value = undefined;
-    this.dropped = [...this.dropped, range];
+    const next = changesIn(this.tree(), range.tag, range, true);
+    for (let each = next(); each !== undefined; each = next())
+      this.revise(this.change(each.tag, each.key) as StagedElement, undefined);
+    this.dropped = withRange(this.dropped, range);
     if (range.tag === ELEMENT) this.count -= count;
     this.touch();
   }
 
   /** Returns a scan over the elements of a tag, in the byte order of their keys. The caller must close it. */
   walk(tag: number, range: TagRange = {}): ElementSteps {
-    const { dropped } = this;
-    const whole = this.base.steps(tag, this.withoutShadowed(tag, range));
-    const base = dropped.length === 0 ? whole : new LeftSteps(whole, tag, dropped);
-    const staged = this.stagedIn(tag, range);
-    if (staged.length === 0) return base;
+    const { dropped, staged } = this;
+    if (staged.length + dropped.length === 0) return this.base.steps(tag, range);
     const reverse = range.reverse === true;
-    return new MergedSteps(base, staged, reverse, (first) => {
-      const start = reverse ? range.upper : range.lower;
-      this.shadowed = { tag, reverse, start: start && copyOf(start), first: copyOf(first) };
+    const known = this.shadowed.find((each) => each.tag === tag && beginsIn(each, range));
+    const rest =
+      known === undefined ? range : reverse ? { ...range, upper: known.first } : { ...range, lower: known.first };
+    const whole = this.base.steps(tag, rest);
+    const base = dropped.length === 0 ? whole : new LeftSteps(whole, tag, dropped);
+    const tree = this.tree();
+    const changes = { live: changesIn(tree, tag, range, true), all: changesIn(tree, tag, rest, false) };
+    return new MergedSteps(base, changes, reverse, (key, hasPassed) => {
+      if (!hasPassed && dropped.length === 0) return;
+      const bound = reverse ? range.upper : range.lower;
+      const start = known === undefined ? bound && copyOf(bound) : known.start;
+      const others = this.shadowed.filter((each) => each !== known).slice(0, MAX_SHADOWED - 1);
+      this.shadowed = [{ tag, reverse, start, first: reverse ? keyAfter(key) : copyOf(key) }, ...others];
     });
-  }
-
-  /** Returns the part of the range that may have stored elements without a staged change. */
-  private withoutShadowed(tag: number, range: TagRange): TagRange {
-    const { shadowed } = this;
-    if (shadowed?.tag !== tag || shadowed.reverse !== (range.reverse === true)) return range;
-    const { reverse, first } = shadowed;
-    const [start, end] = reverse ? [range.upper, range.lower] : [range.lower, range.upper];
-    if (start === undefined || shadowed.start === undefined ? start !== shadowed.start : !isSame(start, shadowed.start))
-      return range;
-    if (end !== undefined && (reverse ? compareBytes(first, end) < 0 : compareBytes(first, end) >= 0)) return range;
-    return reverse ? { ...range, upper: keyAfter(first) } : { ...range, lower: first };
   }
 
   /** Calls `visit` with each element until it returns false. Key and value are valid during the call. Throws `Miss`. */
@@ -348,6 +387,7 @@ export class Elements {
   private touch(): void {
     const { row } = this;
     row.dirty = true;
+    row.changes++;
     row.replaced = true;
     row.isSeen = true;
   }
@@ -392,45 +432,59 @@ export class Elements {
 
   /** Returns the staged changes by tag and then by key. */
   private inOrder(): readonly StagedElement[] {
-    const { staged } = this;
-    const added = staged.length - this.sorted.length;
-    if (added === 0) return this.sorted;
-    if (added > INSERTED_CHANGES) return (this.sorted = staged.toSorted(compareElements));
-    if (this.sorted === NO_CHANGES) this.sorted = [];
-    const { sorted } = this;
-    for (let i = sorted.length; i < staged.length; i++) {
-      const change = staged[i] as StagedElement;
-      const place = placeIn(sorted, change.tag, change.key);
-      for (let at = i; at > place; at--) sorted[at] = sorted[at - 1] as StagedElement;
-      sorted[place] = change;
-    }
-    return sorted;
+    return this.staged.toSorted(compareElements);
   }
 
-  private stagedIn(tag: number, { lower = EMPTY, upper, reverse = false }: TagRange): StagedElement[] {
-    if (this.staged.length === 0) return this.staged;
-    const sorted = this.inOrder();
-    const first = placeIn(sorted, tag, lower);
-    const end = upper === undefined ? placeIn(sorted, tag + 1, EMPTY) : placeIn(sorted, tag, upper);
-    const inside = sorted
-      .slice(first, Math.max(first, end))
-      .map(({ key, value, stored }) => ({ tag, key, value, stored }));
-    return reverse ? inside.reverse() : inside;
+  private revise(change: StagedElement, value: Uint8Array | undefined): void {
+    change.value = value;
+    // With that many, sorting anew is cheaper.
+    if (this.sorted !== undefined && this.sorted.revised.push(change) > this.sorted.count) this.sorted = undefined;
+  }
+
+  private tree(): SortedTree<StagedElement> {
+    const { staged, sorted } = this;
+    if (staged.length === 0) return NO_TREE;
+    if (sorted?.count === staged.length && sorted.revised.length === 0) return sorted.tree;
+    const isAnew = sorted === undefined || 2 * sorted.count < staged.length;
+    const changes = isAnew ? staged : sorted.revised.concat(staged.slice(sorted.count));
+    budget.step(changes.length);
+    const tree = (isAnew ? NO_TREE : sorted.tree).with(
+      changes.map(({ tag, key, value, stored }) => ({ tag, key, value, stored })),
+    );
+    this.sorted = { tree, count: staged.length, revised: [] };
+    return tree;
   }
 }
 
-/** Index of the first change at or after (tag, key). */
-function placeIn(sorted: readonly StagedElement[], tag: number, key: Uint8Array): number {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    const change = sorted[middle] as StagedElement;
-    const order = change.tag === tag ? compareBytes(change.key, key) : change.tag - tag;
-    if (order < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** Whether a scan of the range begins among the shadowed elements, and goes beyond them. */
+function beginsIn({ reverse, start, first }: Shadowed, range: TagRange): boolean {
+  if (reverse !== (range.reverse === true)) return false;
+  const sign = reverse ? -1 : 1;
+  const [near, far] = reverse ? [range.upper, range.lower] : [range.lower, range.upper];
+  if (far !== undefined && sign * compareBytes(first, far) >= 0) return false;
+  if (near === undefined) return start === undefined;
+  return (start === undefined || sign * compareBytes(start, near) <= 0) && sign * compareBytes(near, first) <= 0;
+}
+
+/** Returns undefined at the end. */
+type NextChange = () => StagedElement | undefined;
+
+function changesIn(
+  tree: SortedTree<StagedElement>,
+  tag: number,
+  range: TagRange,
+  skipsTombstones: boolean,
+): NextChange {
+  const { lower = EMPTY, upper, reverse = false } = range;
+  const isBelow = (each: StagedElement): boolean =>
+    each.tag === tag ? compareBytes(each.key, lower) < 0 : each.tag < tag;
+  const isAbove = (each: StagedElement): boolean =>
+    each.tag === tag ? upper !== undefined && compareBytes(each.key, upper) >= 0 : each.tag > tag;
+  const next = tree.walk({ reverse, isEarly: reverse ? isAbove : isBelow, skipsTombstones });
+  return () => {
+    const change = next();
+    return change === undefined || (reverse ? isBelow(change) : isAbove(change)) ? undefined : change;
+  };
 }
 
 /** The least key above this one: makes an upper bound inclusive, or a lower bound exclusive. */
@@ -489,6 +543,16 @@ export async function loadAhead(steps: ElementSteps, missed: Miss, made: number)
   }
 }
 
+/** Joins the range to the last one if they touch, since a script may trim a collection again and again. */
+function withRange(ranges: readonly DroppedRange[], range: DroppedRange): DroppedRange[] {
+  const last = ranges.at(-1);
+  if (last?.tag === range.tag && last.bytes === undefined && range.bytes === undefined) {
+    if (isSame(last.upper, range.lower)) return ranges.with(-1, { ...last, upper: range.upper });
+    if (isSame(range.upper, last.lower)) return ranges.with(-1, { ...last, lower: range.lower });
+  }
+  return [...ranges, range];
+}
+
 function isIn(range: DroppedRange, tag: number, key: Uint8Array): boolean {
   return tag === range.tag && compareBytes(key, range.lower) >= 0 && compareBytes(key, range.upper) < 0;
 }
@@ -524,56 +588,81 @@ class LeftSteps implements ElementSteps {
   }
 }
 
+/** The staged changes of a scan: those with a value, and all that may shadow one of its stored elements. */
+interface ScannedChanges {
+  readonly live: NextChange;
+  readonly all: NextChange;
+}
+
 /** The stored elements with the staged changes merged in. */
 class MergedSteps implements ElementSteps {
   private readonly base: ElementSteps;
-  private readonly staged: readonly StagedElement[];
+  private readonly changes: ScannedChanges;
   private readonly sign: 1 | -1;
-  private onFirst: ((key: Bytes) => void) | undefined;
-  private at = 0;
+  private onFirst: ((key: Bytes, hasPassed: boolean) => void) | undefined;
+  private live: StagedElement | undefined;
+  private shadow: StagedElement | undefined;
+  /** The key of the last change that `base` has reached. */
+  private passed: Bytes | undefined = undefined;
   /** Whether `base` is at an element that has not been returned yet. */
   private ahead = false;
   private ended = false;
   key: Uint8Array = EMPTY;
   value: Uint8Array = EMPTY;
 
-  /** `onFirst` is called with the first stored element that is returned, if staged changes came before it. */
-  constructor(base: ElementSteps, staged: readonly StagedElement[], reverse: boolean, onFirst: (key: Bytes) => void) {
+  /** `onFirst` is called at most once, with a key before which the scan has met no unchanged stored element. */
+  constructor(base: ElementSteps, changes: ScannedChanges, reverse: boolean, onFirst: MergedSteps['onFirst']) {
     this.onFirst = onFirst;
     this.base = base;
-    this.staged = staged;
+    this.changes = changes;
     this.sign = reverse ? -1 : 1;
+    this.live = changes.live();
+    this.shadow = changes.all();
   }
 
   next(): boolean {
-    const { base, staged } = this;
+    const { base, live } = this;
     for (;;) {
       if (!this.ahead && !this.ended) {
         this.ahead = base.next();
         this.ended = !this.ahead;
       }
-      const change = staged[this.at];
-      const order = change === undefined ? 1 : this.ahead ? compareBytes(change.key, base.key) * this.sign : -1;
-      if (change === undefined || order > 0) {
-        if (!this.ahead) return false;
-        this.ahead = false;
-        this.key = base.key;
-        this.value = base.value;
-        if (this.at > 0) this.onFirst?.(this.key);
-        this.onFirst = undefined;
+      const key = this.ahead ? base.key : undefined;
+      const isLiveNext = live !== undefined && (key === undefined || compareBytes(live.key, key) * this.sign <= 0);
+      if (this.passed !== undefined && (isLiveNext || key === undefined)) this.report(this.passed);
+      if (isLiveNext) {
+        this.key = live.key;
+        this.value = live.value as Uint8Array;
+        this.live = this.changes.live();
         return true;
       }
-      this.at++;
-      if (order === 0) this.ahead = false;
-      if (change.value === undefined) continue;
-      this.key = change.key;
-      this.value = change.value;
+      if (key === undefined) return false;
+      this.ahead = false;
+      if (this.isShadowed(key)) continue;
+      this.key = key;
+      this.value = base.value;
+      this.report(key);
       return true;
     }
   }
 
   close(): void {
     this.base.close();
+  }
+
+  private report(key: Bytes): void {
+    this.onFirst?.(key, this.passed !== undefined);
+    this.onFirst = undefined;
+  }
+
+  private isShadowed(key: Bytes): boolean {
+    for (; this.shadow !== undefined; this.shadow = this.changes.all()) {
+      const order = compareBytes(this.shadow.key, key) * this.sign;
+      if (order > 0) break;
+      this.passed = this.shadow.key;
+      if (order === 0) return true;
+    }
+    return false;
   }
 }
 

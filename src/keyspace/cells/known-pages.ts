@@ -5,6 +5,7 @@
  */
 
 import type { CellPage, NamedElement } from './cell-questions.ts';
+import { countWhile } from '../../util/arrays.ts';
 
 export class KnownPages {
   private readonly pages: CellPage[] = [];
@@ -41,15 +42,4 @@ export class KnownPages {
 /** Returns the number of the page's elements before `bound`. */
 export function placeIn({ elements }: CellPage, bound: string): number {
   return countWhile(elements, ({ name }) => name < bound);
-}
-
-/** A binary search. Requires: the items for which `holds` is true come first. */
-function countWhile<T>(items: readonly T[], holds: (item: T) => boolean): number {
-  let low = 0;
-  for (let high = items.length; low < high;) {
-    const middle = (low + high) >> 1;
-    if (holds(items[middle] as T)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

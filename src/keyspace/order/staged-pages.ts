@@ -1,29 +1,35 @@
 /** Shows a transaction or script its own writes among the stored keys of a range. */
 
 import type { Sliced } from '../rows/reading.ts';
-import { databaseOfHead, keyText } from '../rows/row-key.ts';
+import { keyText } from '../rows/row-key.ts';
 import type { Row } from '../rows/row.ts';
-import { hasKey, isPassed, type KeyPage, type KeyPages, sortKeys } from './key-range.ts';
-import type { StoredPages, StoredQuery } from './stored-pages.ts';
+import { isPassed, type KeyPage, type KeyPages, sortKeys } from './key-range.ts';
+import type { StoredPages } from './stored-pages.ts';
 
-export function withStagedRows(stored: StoredPages, rows: readonly Row[], query: StoredQuery): KeyPages {
-  const { database, range, reverse } = query;
-  const staged = new Map<string, Row>();
-  for (const row of rows) {
-    const key = keyText(row.head, row.headLength);
-    if (databaseOfHead(row.head) === database && hasKey(range, key)) staged.set(key, row);
-  }
-  if (staged.size === 0) return stored;
+/** `nextSeen` walks the rows of the range that the view has looked up. */
+export function withStagedRows(stored: StoredPages, nextSeen: () => Row | undefined, reverse: boolean): KeyPages {
+  let row = nextSeen();
+  if (row === undefined) return stored;
+  let page: KeyPage | undefined;
   return {
     *next(count): Sliced<KeyPage> {
-      const page = yield* stored.next(count);
-      const keys = page.keys.filter(({ key }) => !staged.has(key));
-      for (const [key, { live, type }] of staged) {
-        if (!isPassed(key, page.last, reverse)) continue;
-        if (live) keys.push({ key, type });
-        staged.delete(key);
+      page ??= yield* stored.next(count);
+      const staged = new Map<string, Row>();
+      let { last } = page;
+      for (let passed = 1; row !== undefined && last === page.last; row = nextSeen(), passed++) {
+        const key = keyText(row.head, row.headLength);
+        if (!isPassed(key, last, reverse)) break;
+        if (row.dirty) staged.set(key, row);
+        // Any number of new keys may lie within one stored page.
+        if (passed > count) last = key;
       }
-      return { keys: sortKeys(keys, reverse), last: page.last };
+      const keys = page.keys.filter(({ key }) => isPassed(key, last, reverse) && !staged.has(key));
+      for (const [key, { live, type }] of staged) if (live) keys.push({ key, type });
+      page =
+        last === page.last
+          ? undefined
+          : { ...page, keys: page.keys.filter(({ key }) => !isPassed(key, last, reverse)) };
+      return { keys: sortKeys(keys, reverse), last };
     },
     close: () => stored.close(),
   };

@@ -6,7 +6,7 @@
  * `sequenceSeen` is at least the sequence of every record that was read.
  */
 
-import { latin1 } from '../../util/bytes.ts';
+import { latin1, compareRanges } from '../../util/bytes.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
@@ -19,7 +19,7 @@ import type { CountedRows } from './row-counts.ts';
 import type { LongRun, LongWork } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
-import { databaseOfHead, headKey, slotOfHead } from './row-key.ts';
+import { databaseOfHead, headKey, slotOfHead, keyText } from './row-key.ts';
 import type { Row } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
 import { type RowSource, WholeDatabase } from './row-source.ts';
@@ -27,9 +27,9 @@ import type { Version } from '../versions/version.ts';
 import type { LinkedKeys } from '../linked/linked-keys.ts';
 import { RowEdits } from '../linked/row-edits.ts';
 import type { Centre } from './centre.ts';
-import { SeenRows, headText } from './seen-rows.ts';
+import { SeenRows, headText, rowOrder } from './seen-rows.ts';
 import type { KeyOrder } from '../order/key-order.ts';
-import type { KeyPages, OrderedQuery } from '../order/key-range.ts';
+import { hasKey, type KeyPages, type KeyRange, type OrderedQuery } from '../order/key-range.ts';
 import { withStagedRows } from '../order/staged-pages.ts';
 
 /** The part of the keyspace that a view uses. */
@@ -89,6 +89,8 @@ export class DatabaseView {
   longWork: LongWork | undefined = undefined;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
+  /** Called with the result of each lookup, until the next `begin`. */
+  onRow: ((row: Row) => void) | undefined = undefined;
 
   /** Set during `rowWithoutValue`. */
   private skipsValue = false;
@@ -114,6 +116,7 @@ export class DatabaseView {
     this.nowMs = this.expiryMs = nowMs;
     this.sequenceSeen = 0;
     this.hasSeenAll = false;
+    this.onRow = undefined;
     this.seen.clear();
     if (this.flushes.size > 0) this.flushes.clear();
     this.databases = undefined;
@@ -142,6 +145,7 @@ export class DatabaseView {
     // An earlier command of this view has skipped the value, and then left it in place.
     if (row.live && row.before.bytes === undefined && !row.replaced && this.source === undefined)
       this.readHead(row, false);
+    this.onRow?.(row);
     return row;
   }
 
@@ -154,7 +158,9 @@ export class DatabaseView {
     const kept = this.seen.isUnused ? this.takeKept(bytes, start, end, physical) : undefined;
     this.skipsValue = true;
     try {
-      return kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+      const row = kept ?? this.seen.rowOf(bytes, start, end, physical, this);
+      this.onRow?.(row);
+      return row;
     } finally {
       this.skipsValue = false;
     }
@@ -282,7 +288,29 @@ export class DatabaseView {
     this.hasSeenAll = true;
     if (source !== undefined) return source.keysInOrder?.(query);
     this.saw(this.store.lastSequence);
-    return withStagedRows(keyspace.order.pages(query), this.staged(), query);
+    return withStagedRows(keyspace.order.pages(query), this.seenInOrder(range, reverse), reverse);
+  }
+
+  /** Walks the rows that have been looked up, changed or not, in their physical order from the head key `from` on. */
+  seenFrom(from: Uint8Array): () => Row | undefined {
+    const isEarly = ({ head, headLength }: Row): boolean =>
+      compareRanges(head, 0, headLength, from, 0, from.length) < 0;
+    return this.seen.sorted(rowOrder.PHYSICAL).walk({ reverse: false, isEarly });
+  }
+
+  /** Like `seenFrom`, for a range of the client's database, in the order of the keys. */
+  seenInOrder(range: KeyRange, reverse: boolean): () => Row | undefined {
+    const physical = this.physicalDatabase(this.database);
+    const sideOf = ({ head, headLength }: Row): number => {
+      const key = keyText(head, headLength);
+      return databaseOfHead(head) - physical || (hasKey(range, key) ? 0 : key < range.from ? -1 : 1);
+    };
+    const isEarly = (row: Row): boolean => (reverse ? sideOf(row) > 0 : sideOf(row) < 0);
+    const next = this.seen.sorted(rowOrder.BY_KEY).walk({ reverse, isEarly });
+    return () => {
+      const row = next();
+      return row !== undefined && sideOf(row) === 0 ? row : undefined;
+    };
   }
 
   /** Prefetches these keys. The caller awaits the promise, if there is one, before it looks them up one by one. */

@@ -82,6 +82,7 @@ interface ScannedView {
   physicalDatabase(logical: number): number;
   /** Returns the rows that the view has changed. */
   staged(): Row[];
+  seenFrom(head: Uint8Array): () => Row | undefined;
 }
 
 /** A scan over live rows: those of the local store (`StoredRows`), or in a cluster those of all nodes. */
@@ -114,8 +115,6 @@ const LONG_VALUE_BYTES = 16 * 1024;
  */
 export const DEAD_ROWS_STEPPED = 32;
 
-const NO_ROWS: readonly Row[] = [];
-
 export class StoredRows implements RowScan {
   private readonly view: ScannedView;
   private readonly store: Store;
@@ -138,8 +137,9 @@ export class StoredRows implements RowScan {
   private excluded: Uint8Array | undefined = undefined;
   /** The store's next row was read, but a staged row of the same slot comes before it. */
   private ahead = false;
-  private stagedRows: readonly Row[];
-  private stagedAt = 0;
+  /** The view's next row in the order of the scan. It may be unchanged, or outside the scan. */
+  private seen: Row | undefined;
+  private readonly nextSeen: () => Row | undefined;
   private row: Uint8Array = EMPTY;
   /** The cursor's key as it was last read, since each read allocates a view. */
   private storedKey: Uint8Array = EMPTY;
@@ -154,7 +154,8 @@ export class StoredRows implements RowScan {
     this.reverse = options.reverse === true;
     this.budget = options.budget ?? Number.POSITIVE_INFINITY;
     this.current = options.slot ?? 0;
-    this.stagedRows = this.staged();
+    this.nextSeen = this.seenRows();
+    this.seen = this.nextSeen();
     this.cursor = this.openCursor();
     if (store.lastSequence > view.sequenceSeen) view.sequenceSeen = store.lastSequence;
     if (options.after === undefined) this.enterSlot(this.current);
@@ -187,12 +188,13 @@ export class StoredRows implements RowScan {
         if (step === scanStep.MISS || step === scanStep.PAUSE) return step;
         this.ahead = step === scanStep.FOUND;
       } else if (this.ahead) this.storedKey = this.cursor.key;
-      const staged = this.stagedRows[this.stagedAt];
-      if (staged === undefined) return this.takeStored();
+      const staged = this.seen;
+      if (staged === undefined || slotOfHead(staged.head) >= this.endSlot) return this.takeStored();
       const order = this.ahead ? this.compare(staged) : -1;
       if (order > 0) return this.takeStored();
+      this.seen = this.nextSeen();
+      if (!staged.dirty || !this.isInside(staged)) continue;
       if (order === 0) this.ahead = false;
-      this.stagedAt++;
       if (!staged.live) continue;
       this.row = headOf(staged);
       this.type = staged.type;
@@ -202,8 +204,7 @@ export class StoredRows implements RowScan {
 
   skipSlot(): void {
     const slot = this.slot;
-    const staged = this.stagedRows;
-    while (this.stagedAt < staged.length && slotOfHead((staged[this.stagedAt] as Row).head) <= slot) this.stagedAt++;
+    while (this.seen !== undefined && slotOfHead(this.seen.head) <= slot) this.seen = this.nextSeen();
     if (this.ahead && slotOfHead(this.cursor.key) > slot) return;
     this.ahead = false;
     if (this.current <= slot) this.enterSlot(slot + 1);
@@ -346,23 +347,19 @@ export class StoredRows implements RowScan {
     });
   }
 
-  /** Returns the staged rows that belong to this scan, in scan order. */
-  private staged(): readonly Row[] {
+  private seenRows(): () => Row | undefined {
+    if (!this.reverse) return this.view.seenFrom(this.options.after ?? databaseStart(this.current, 0));
+    // The slots ascend even here, and the rows are taken from the end.
     const rows = this.view.staged().filter((row) => this.isInside(row));
-    if (rows.length === 0) return NO_ROWS;
-    return rows.sort((a, b) => {
-      const slots = slotOfHead(a.head) - slotOfHead(b.head);
-      if (slots !== 0) return slots;
-      const order = compareBytes(headOf(a), headOf(b));
-      return this.reverse ? -order : order;
-    });
+    rows.sort((a, b) => slotOfHead(b.head) - slotOfHead(a.head) || compareBytes(headOf(a), headOf(b)));
+    return () => rows.pop();
   }
 
   private isInside(row: Row): boolean {
     const head = headOf(row);
     const slot = slotOfHead(head);
-    const { after } = this.options;
-    if (databaseOfHead(head) !== this.physical || slot < this.current || slot >= this.endSlot) return false;
+    const { after, slot: firstSlot = 0 } = this.options;
+    if (databaseOfHead(head) !== this.physical || slot < firstSlot || slot >= this.endSlot) return false;
     if (after !== undefined && compareBytes(head, after) <= 0) return false;
     return isInBounds(head, this.options);
   }

@@ -54,6 +54,8 @@ export class Row {
   /** The siblings that this view has set, including `value`. */
   siblings: SiblingRow | undefined = undefined;
   dirty = false;
+  /** It tells whether one of the commands that share a view has changed a row that was dirty already. */
+  changes = 0;
   /** The value or the existence has changed, not just the deadline. */
   replaced = false;
   /** Whether this view has created or overwritten the key, so that it has not kept a deadline or the lack of one. */
@@ -86,6 +88,7 @@ export class Row {
     this.emptied = undefined;
     this.siblings = undefined;
     this.dirty = false;
+    this.changes = 0;
     this.replaced = false;
     this.isNew = false;
     this.isSeen = false;

@@ -5,6 +5,8 @@ import { budget } from '../../util/budget.ts';
 import { isHeadOf } from './kept-row.ts';
 import { maxHeadLength, writeHeadKeyOf } from './row-key.ts';
 import { Row } from './row.ts';
+import { SortedTree } from '../../util/sorted-tree.ts';
+import { compareRanges } from '../../util/bytes.ts';
 
 /**
  * With more rows than this, they are found through a map. Below it a linear search is fast, since it compares key ends.
@@ -24,6 +26,10 @@ const HEAD_BYTES_BESIDE_KEY = 4;
 const POOLED_ROWS = 256;
 const POOLED_HEAD_BYTES = 256;
 
+/** The orders of rows, as the offsets at which their head keys are compared: by slot, or by database and key. */
+export const rowOrder = { PHYSICAL: 0, BY_KEY: 2 } as const;
+type RowOrder = (typeof rowOrder)[keyof typeof rowOrder];
+
 interface RowFiller {
   fill(row: Row): void;
 }
@@ -38,6 +44,8 @@ export class SeenRows {
   private byHead: Map<string, Row> | undefined = undefined;
   /** A direct-mapped cache of recently used rows. It is used when there are more than FAMILIAR_ROWS. */
   private recent: (Row | undefined)[] | undefined = undefined;
+  /** The first `count` rows, in each order that a scan has needed. */
+  private trees: Map<RowOrder, { tree: SortedTree<Row>; count: number }> | undefined = undefined;
 
   /** Whether no row has been added since `clear`. */
   get isUnused(): boolean {
@@ -55,7 +63,7 @@ export class SeenRows {
     if (this.rows.length > POOLED_ROWS) this.rows.length = 0;
     for (let i = 0; i < this.taken; i++) (this.pool[i] as Row).reset();
     this.taken = 0;
-    this.byHead = this.recent = undefined;
+    this.byHead = this.recent = this.trees = undefined;
   }
 
   /** Returns the row of the key bytes[start, end). If it is new, `filler` fills it first, and may throw. */
@@ -106,7 +114,17 @@ export class SeenRows {
       const row = rows[i] as Row;
       if (stays(row)) rows[this.rowCount++] = row;
     }
-    this.byHead = this.recent = undefined;
+    if (this.rowCount < rowCount) this.byHead = this.recent = this.trees = undefined;
+  }
+
+  /** Sorts only the rows that are new since the last call, because a script may scan after each of its writes. */
+  sorted(order: RowOrder): SortedTree<Row> {
+    const compare = (a: Row, b: Row): number => compareRanges(a.head, order, a.headLength, b.head, order, b.headLength);
+    this.trees ??= new Map();
+    const known = this.trees.get(order) ?? { tree: new SortedTree({ compare }), count: 0 };
+    const tree = known.tree.with(this.rows.slice(known.count, this.rowCount));
+    this.trees.set(order, { tree, count: this.rowCount });
+    return tree;
   }
 
   /** The row with the same key that has already been added. */

@@ -279,6 +279,7 @@ export class View extends DatabaseView {
     row.siblings = undefined;
     row.replaced = true;
     row.dirty = true;
+    row.changes++;
     row.isSeen = true;
     row.isWrittenAhead = false;
   }
@@ -293,6 +294,7 @@ export class View extends DatabaseView {
   setExpiry(row: Row, expiresAtMs: number): void {
     row.expiresAtMs = expiresAtMs;
     row.dirty = true;
+    row.changes++;
     row.isSeen = true;
   }
 
@@ -309,6 +311,7 @@ export class View extends DatabaseView {
     row.expiresAtMs = 0;
     row.replaced = true;
     row.dirty = true;
+    row.changes++;
     row.isSeen = true;
     return true;
   }

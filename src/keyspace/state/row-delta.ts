@@ -47,6 +47,7 @@ import {
   newRowState,
   type RowState,
 } from './row-state.ts';
+import { type SortedChanges } from '../cells/elements.ts';
 
 /** A collection in cells moves back into its head when its packed size is at most this. */
 const MIN_CELLS_BYTES = MAX_INLINE_BYTES / 2;
@@ -130,8 +131,8 @@ export function countBefore(value: Uint8Array, count: number, end: number): numb
  */
 class LastDelta implements EarlierChanges {
   readonly staged: readonly StagedElement[];
-  readonly sorted: readonly StagedElement[];
-  readonly shadowed: Shadowed | undefined;
+  readonly sorted: SortedChanges | undefined;
+  readonly shadowed: readonly Shadowed[];
   readonly dropped: readonly DeltaRange[];
   /** For each change, the element's packed size in the base. */
   readonly sizes: readonly number[];
@@ -223,15 +224,9 @@ export function deltaState(
   for (let i = first; i < staged.length; i++)
     at = writeChange(state, at, staged[i] as StagedElement, sizes[i] as number);
   if (state.length > MAX_KEPT_BYTES) return state;
-  for (let i = first; i < staged.length; i++) detach(staged[i] as StagedElement);
+  elements.detach(first);
   lastDelta = new LastDelta(elements, dropped, sizes, state.subarray(start));
   return state;
-}
-
-/** Gives a change its own bytes, since those that a command has staged are valid only until the tick ends. */
-function detach(change: StagedElement): void {
-  change.key = pooledCopy(change.key);
-  change.value &&= pooledCopy(change.value);
 }
 
 function isChange({ value, stored }: StagedElement): boolean {
