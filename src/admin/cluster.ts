@@ -32,10 +32,11 @@ import { clampedIntegerOf } from '../commands/number.ts';
 import { ErrorReply, MapReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import { container, plainRow, refusing, wrongSubcommand } from './server-row.ts';
-import { growthBy, isListedAnew, outdatedError, type ScriptQuery, type WrittenKey } from '../commands/script-query.ts';
+import { growthBy, roundedUp, type ScriptQuery, type WrittenKey } from '../commands/script-query.ts';
 import type { Sliced } from '../commands/sliced.ts';
 import { usage } from '../commands/syntax-words.ts';
 import { slotStatsRow } from './slot-stats.ts';
+import { compareBytes } from '../util/bytes.ts';
 
 const STALE: readonly CommandFlag[] = ['stale'];
 const CHANGE: readonly CommandFlag[] = ['admin', 'stale', 'no_async_loading'];
@@ -165,14 +166,14 @@ function countKeysInSlot(view: View, args: Args): Reply {
   return view.sizeOfSlot(slot);
 }
 
-function* getKeysInSlot(view: View, args: Args, { client }: ServerContext): Sliced<Reply> {
+function* getKeysInSlot(view: View, args: Args, { client }: ServerContext, spare = 0): Sliced<Uint8Array[]> {
   const slot = clampedIntegerOf(args, 2);
   const count = clampedIntegerOf(args, 3);
   if (slot < 0 || slot >= SLOT_COUNT || count < 0) throw new CommandError('ERR Invalid slot or number of keys');
   const keys: Uint8Array[] = [];
   const scan = view.scan({ slot, endSlot: slot + 1 });
   try {
-    while (keys.length < count) {
+    while (keys.length < count + spare) {
       const step = scan.next();
       if (step === scanStep.ABSENT) break;
       if (step === scanStep.MISS) yield scan.load();
@@ -183,6 +184,17 @@ function* getKeysInSlot(view: View, args: Args, { client }: ServerContext): Slic
     scan.close();
   }
   return keys;
+}
+
+function keysOfSlotInScript(query: ScriptQuery<ServerContext>): Reply {
+  const written = writtenInSlot(query);
+  const spare = roundedUp(written.length);
+  const stored = query.compute(`${spare}`, (view, args, context) => getKeysInSlot(view, args, context, spare));
+  const own = written.filter(
+    ({ key, row }) => row.live && query.context.client.context.mayList('cluster|getkeysinslot', key),
+  );
+  const keys = [...stored.filter((key) => query.writes.find(key) === undefined), ...own.map(({ key }) => key)];
+  return keys.sort(compareBytes).slice(0, clampedIntegerOf(query.args, 3));
 }
 
 function writtenInSlot({ args, writes }: ScriptQuery<ServerContext>): WrittenKey[] {
@@ -350,10 +362,7 @@ export const clusterCommands: readonly ServerCommand[] = [
           complexity: 'O(N) for N keys',
         },
         runSliced: getKeysInSlot,
-        inScript(query) {
-          if (writtenInSlot(query).some(isListedAnew)) throw outdatedError(query.args);
-          return query.ask();
-        },
+        inScript: keysOfSlotInScript,
       },
       slotStatsRow,
       row('replicas node-id', 3, ['admin', 'stale'], 'Returns an empty list: every node is a master.', noReplicas),

@@ -31,8 +31,12 @@ export function withContext<Given, Wide>(
     ...(run && { run: (view, args, context) => run(view, args, widen(context)) }),
     ...(runSliced && { runSliced: sliced(runSliced) }),
     ...(inScript && {
-      inScript: ({ context, ask, ...query }) =>
-        inScript({ ...query, context: widen(context), ask: (handler) => ask(handler && sliced(handler)) }),
+      inScript: ({ context, compute, ...query }) =>
+        inScript({
+          ...query,
+          context: widen(context),
+          compute: (topic, work) => compute(topic, (view, args, given) => work(view, args, widen(given))),
+        }),
     }),
     ...(unwrap && { unwrap: (args, context) => unwrap(args, widen(context)) }),
     ...(subcommands && { subcommands: withContext(subcommands, widen) }),

@@ -1,6 +1,6 @@
 /**
  * In a cluster, a query on a whole database is answered outside the script that calls it, and so without the script's
- * writes. The `inScript` of such a command corrects the answer, or refuses to give one that the writes have outdated.
+ * writes. The `inScript` of such a command corrects the answer.
  */
 
 import { shownType } from '../keyspace/rows/head.ts';
@@ -10,7 +10,6 @@ import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import { bytesOf, latin1 } from '../util/bytes.ts';
 import type { Args } from './args.ts';
-import { CommandError } from './errors.ts';
 import type { Reply } from './reply.ts';
 import type { Sliced } from './sliced.ts';
 
@@ -20,10 +19,33 @@ export interface ScriptQuery<C> {
   readonly context: C;
   readonly writes: OwnWrites;
   /**
-   * Returns the reply of the command, or of another handler for its arguments, without the script's writes. Throws
-   * `CommandError`, or abandons the script until the reply is known.
+   * Returns the reply of the command without the script's writes. Throws `CommandError`, or abandons the script until the
+   * reply is known.
    */
-  readonly ask: (handler?: (view: View, args: Args, context: C) => Sliced<Reply>) => Reply;
+  readonly ask: () => Reply;
+  /**
+   * Like `ask`, for other work on the whole database. It is done once for the command's arguments and `topic`, and all runs of
+   * the script share its result, which must own its memory. It runs later, so it must not use the `view` and `args` above.
+   */
+  readonly compute: <T>(topic: string, work: (view: View, args: Args, context: C) => Sliced<T>) => T;
+}
+
+/**
+ * The script starts over for each answer. So a walk asks for this many times what it has had so far, and all runs together
+ * take hardly longer than the last one.
+ */
+export const READ_AHEAD = 3;
+
+/** Returns a function that keeps a value for each database and name, as long as one run of a script lasts. */
+export function perRun<T>(make: () => T): (query: Pick<ScriptQuery<unknown>, 'view' | 'writes'>, name: string) => T {
+  const runs = new WeakMap<OwnWrites, Map<string, T>>();
+  return ({ view, writes }, name) => {
+    const values = runs.get(writes) ?? new Map<string, T>();
+    const place = `${view.database} ${name}`;
+    const value = values.get(place) ?? make();
+    runs.set(writes, values.set(place, value));
+    return value;
+  };
 }
 
 export interface WrittenKey {
@@ -75,8 +97,7 @@ export function growthBy(written: readonly WrittenKey[]): number {
   return written.reduce((growth, { row }) => growth + Number(row.live) - Number(row.counted), 0);
 }
 
-export function outdatedError(args: Args): CommandError {
-  return new CommandError(
-    `ERR in a cluster or with shards, ${args.upper(0)} is not allowed in a script that has changed a key which it covers`,
-  );
+/** Rounds the number of keys to ask for up to a power of two, so that the next queries of a loop can use the same answer. */
+export function roundedUp(count: number): number {
+  return 2 ** Math.ceil(Math.log2(count));
 }

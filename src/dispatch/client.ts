@@ -14,6 +14,7 @@ import { ClientCluster } from './cluster/client-cluster.ts';
 import type { Subscriptions } from './pubsub/pubsub-topics.ts';
 import type { Tracking } from './pubsub/tracking.ts';
 import type { NestedWork } from './nested-work.ts';
+import type { WholeAnswer } from './scripts/script-wholes.ts';
 
 /** What a handler may use besides its view and arguments: that of `Context`, and the client. */
 export interface ClientContext extends Context {
@@ -42,7 +43,7 @@ export class Client {
    * The results of its scripts' commands on whole databases, kept for when they run again
    * (dispatch/scripts/script-wholes.ts).
    */
-  wholeAnswers: Map<string, Reply> | undefined = undefined;
+  wholeAnswers: Map<string, WholeAnswer> | undefined = undefined;
   readonly id: number;
   readonly connection: ClientConnection;
   readonly createdMs: number;

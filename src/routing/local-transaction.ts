@@ -28,6 +28,10 @@ import type { ServedTransaction } from './served-transaction.ts';
 import { ValueTransfers } from './value-transfers.ts';
 import { keyIndexes } from '../commands/table.ts';
 import type { GivenCells } from '../keyspace/rows/row-source.ts';
+import { likelyKeys } from '../dispatch/scripts/script-wholes.ts';
+import { rowNameOf } from '../keyspace/rows/row-namer.ts';
+import { MAX_ROWS } from '../repl/transactions/transaction.ts';
+import { READ_AHEAD } from '../commands/script-query.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
@@ -37,6 +41,10 @@ interface Produced {
 }
 
 const NOTHING: Produced = { replies: [], changed: new Map(), notes: NO_NOTES };
+
+/** After so many runs that have each needed further keys, those in the answers to a script's queries are locked ahead. */
+const MAX_DISCOVERIES = 3;
+const MIN_LIKELY_ROWS = 256;
 
 export interface LocalTransactionOptions {
   readonly deps: RunDeps;
@@ -59,6 +67,7 @@ export interface LocalTransactionOptions {
 
 export class LocalTransaction {
   last = NOTHING;
+  deadlineMs: number;
   private readonly options: LocalTransactionOptions;
   private readonly versions = new Map<RowName, Version>();
   /**
@@ -70,9 +79,12 @@ export class LocalTransaction {
   private readonly seemsToRead: boolean;
   private usesLocks = false;
   private hasWritten = false;
+  /** The runs that have come to further keys after a query on a whole database. */
+  private discoveries = 0;
 
   constructor(options: LocalTransactionOptions) {
     this.options = options;
+    this.deadlineMs = options.deadlineMs;
     this.seemsToRead = options.calls.every((call) => options.deps.seemsToRead(call));
     this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
   }
@@ -99,7 +111,8 @@ export class LocalTransaction {
   }
 
   private async settle(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, calls, told, deadlineMs } = this.options;
+    const { deps, calls, told } = this.options;
+    const { deadlineMs } = this;
     for (;;) {
       const outcome = await this.attempt(rows);
       if (outcome !== 'uncertain') return outcome;
@@ -121,8 +134,8 @@ export class LocalTransaction {
   }
 
   private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, roaming, calls, deadlineMs, told, lacked, isOptional, hasExec } = this.options;
-    const { seemsToRead } = this;
+    const { deps, roaming, calls, told, lacked, isOptional, hasExec } = this.options;
+    const { seemsToRead, deadlineMs } = this;
     this.journaled = undefined;
     this.setUsesLocks(false);
     return deps.transactions.protocol.run({
@@ -169,6 +182,10 @@ export class LocalTransaction {
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (this.seemsToRead && handler.hasStaged)
       for (const call of calls) if (isScript(call.command)) deps.traits.noteWriter(call);
+    if (client.wholeAnswers !== undefined && handler.given.hasGuessed && ++this.discoveries > MAX_DISCOVERIES) {
+      const missed = this.likelyRows(states);
+      if ('writes' in ran && missed.size > 0) return { missed };
+    }
     if (!('writes' in ran)) return ran;
     if (transfers !== undefined) transfers.uploads = ran.uploads;
     if (told !== undefined)
@@ -176,6 +193,21 @@ export class LocalTransaction {
     if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
     this.hasWritten ||= this.last.changed.size > 0;
     return this.last.changed;
+  }
+
+  /** A script that fails on a key which is guessed to be absent would otherwise discover one key in each run. */
+  private likelyRows(held: States): Set<RowName> {
+    const { view } = this.options.deps.handler;
+    const most = Math.min(MIN_LIKELY_ROWS + READ_AHEAD * held.size, MAX_ROWS / 2 - held.size);
+    const rows = new Set<RowName>();
+    for (const { database, value } of this.options.client.wholeAnswers?.values() ?? []) {
+      for (const key of likelyKeys(value)) {
+        if (rows.size >= most) return rows;
+        const row = rowNameOf(view.physicalDatabase(database), key, 0, key.length);
+        if (!held.has(row)) rows.add(row);
+      }
+    }
+    return rows;
   }
 
   private proposedIn(home: number, written: Version): RunReceipt | undefined {

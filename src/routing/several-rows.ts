@@ -150,10 +150,9 @@ export class SeveralRows {
     if (rows.size > MAX_ROWS) return new ErrorReply(TOO_MANY_KEYS);
     if (isScript(command) && rows.size > 1) return this.transactOne(client, command, args, rows);
     const call = { command, args, database, mayStream };
-    const deadlineMs = this.runs.deadlineMs();
+    let deadlineMs = this.runs.deadlineMs();
     const states = new Map<RowName, Uint8Array | undefined>();
     let wanted = [...rows];
-    let likely: RowName[] = [];
     // A read at level `session` is not forwarded, because another node would not know which versions the session has
     // seen.
     const isOfSession = wanted.some((row) => levelOf(row).name === 'session');
@@ -175,16 +174,16 @@ export class SeveralRows {
         continue;
       }
       if (ran.missed === undefined) {
-        likely = [...likely, ...(await this.keyspace.tell(client, ran.wanted))];
+        await this.keyspace.tell(client, ran.wanted);
+        deadlineMs = this.runs.deadlineMs();
         wanted = [];
         continue;
       }
-      wanted = [...new Set([...ran.missed, ...likely])];
+      wanted = [...ran.missed];
       if (states.size + wanted.length > MAX_ROWS) return new ErrorReply(TOO_MANY_KEYS);
       if (isScript(command) && states.size + wanted.length > 1) {
         return this.transactOne(client, command, args, [...states.keys(), ...wanted]);
       }
-      likely = [];
     }
     return new ErrorReply(notAtomic(command.name));
   }

@@ -83,6 +83,11 @@ export interface TransactionRunnerDeps {
   readonly sent: SentScripts;
 }
 
+interface Transacted extends TransactionReply {
+  /** Whether the request's deadline was put off. */
+  readonly hadMoreTime?: boolean;
+}
+
 export class TransactionRunner {
   private readonly runs: SeveralRowsDeps;
   private readonly server: Server;
@@ -110,12 +115,12 @@ export class TransactionRunner {
     isInParts = false,
   ): Promise<Reply> {
     const deadlineMs = this.runs.deadlineMs();
-    const { reply, written, wasInParts } = await this.run({ client, rows, calls, deadlineMs, isInParts });
-    return this.confirmed(reply, written.keys(), beyond, wasInParts ? this.runs.deadlineMs() : deadlineMs);
+    const { reply, written, hadMoreTime } = await this.run({ client, rows, calls, deadlineMs, isInParts });
+    return this.confirmed(reply, written.keys(), beyond, hadMoreTime ? this.runs.deadlineMs() : deadlineMs);
   }
 
   /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
-  async run(request: Request): Promise<TransactionReply & { readonly wasInParts?: boolean }> {
+  async run(request: Request): Promise<Transacted> {
     const { client, calls } = request;
     const { writes } = this.runs;
     // A backup waits for the writes in flight (features/backups/backups.ts), but not for transactions that only read.
@@ -138,7 +143,7 @@ export class TransactionRunner {
     }
   }
 
-  private async runRouted(request: Request): Promise<TransactionReply> {
+  private async runRouted(request: Request): Promise<Transacted> {
     const write = transactionWrite(request.client, request.rows, request.calls);
     if (request.isOptional === true) return await this.followRoute(write, request);
     let missingRow: RowName | undefined;
@@ -155,9 +160,9 @@ export class TransactionRunner {
    * Runs the transaction at this node, and lets it fetch and upload values that are too large for one message. It gets
    * a new deadline, because the attempt that found those values may have been slow.
    */
-  private async runInParts({ client, rows, calls }: Request): Promise<TransactionReply & { wasInParts: true }> {
+  private async runInParts({ client, rows, calls }: Request): Promise<Transacted> {
     const done = await this.transactHere(client, rows, calls, this.runs.deadlineMs(), { isInParts: true });
-    return { ...done, wasInParts: true };
+    return { ...done, hadMoreTime: true };
   }
 
   onlyReads(calls: readonly RowCommand[]): boolean {
@@ -169,7 +174,7 @@ export class TransactionRunner {
    * handling. The chosen node runs the transaction under its lease if it holds one when the transaction arrives, and by
    * two-phase commit otherwise (`Transactions.run`).
    */
-  private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<TransactionReply> {
+  private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
     const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
     const { forwardTo } = route(write, this.runs.routeView);
     if (forwardTo === undefined)
@@ -307,7 +312,7 @@ export class TransactionRunner {
     calls: readonly RowCommand[],
     deadlineMs: number,
     { told, lacked, isInParts = false, isOptional = false, hasExec = false }: Partial<LocalTransactionOptions>,
-  ): Promise<TransactionReply> {
+  ): Promise<Transacted> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
     const { roaming } = this;
@@ -323,11 +328,10 @@ export class TransactionRunner {
       isOptional,
       hasExec,
     });
-    const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', async (likely) => {
-      const ended = await local.run(rows);
-      // If a script has queried a whole database and still lacks keys, retry with all keys that the query returned.
-      // Otherwise the script would discover those keys one at a time, and restart for each.
-      return ended === 'rows' && likely.length > 0 ? local.run(new Map([...likely.map(unmarked), ...rows])) : ended;
+    const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', (isRestart) => {
+      // A query may take longer than the request timeout. But a node that has forwarded the script would not wait.
+      if (isRestart && told === undefined) local.deadlineMs = this.runs.deadlineMs();
+      return local.run(rows);
     });
     client.wholeAnswers = undefined;
     switch (outcome) {
@@ -335,7 +339,7 @@ export class TransactionRunner {
         if (told !== undefined) told.isCommitted = true;
         this.server.keyspace.changes += local.last.changed.size;
         this.server.notify.publish(local.last.notes);
-        return local.reply();
+        return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
       case 'stale':
         return { reply: NULL_ARRAY, written: NOTHING };
       case 'rows':

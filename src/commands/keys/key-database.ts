@@ -13,7 +13,7 @@ import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
 import { dropIndexes } from './index-catalog.ts';
 import { SLICE_CELLS } from './scan.ts';
-import { growthBy, outdatedError, type ScriptQuery } from '../script-query.ts';
+import { growthBy, perRun, roundedUp, type ScriptQuery } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { SYNC } from '../syntax-words.ts';
 
@@ -137,17 +137,27 @@ function* randomKey(view: View, _args: Args, context: Context): Sliced<Reply> {
   return later ?? (slot === 0 ? undefined : yield* rowAfter(view, { endSlot: slot }, 0, isShown)) ?? null;
 }
 
-/** How often a script draws before it gives up, if it has deleted each key that it gets. */
-const MAX_DRAWS = 32;
+/** How often a script draws keys that it has deleted, before it takes the first other one. */
+const MAX_DRAWS = 8;
 
-function randomKeyInScript({ args, context, writes, ask }: ScriptQuery<Context>): Reply {
+const drawsOf = perRun(() => ({ count: 0 }));
+
+function randomKeyInScript(query: ScriptQuery<Context>): Reply {
+  const { context, writes, compute } = query;
+  const isLeft = (key: Uint8Array): boolean => writes.find(key)?.live !== false;
   for (let draws = 0; draws < MAX_DRAWS; draws++) {
-    const drawn = ask() as Uint8Array | null;
-    if (drawn !== null && writes.find(drawn)?.live !== false) return drawn;
+    const drawn = compute(`draw ${drawsOf(query, '').count++}`, randomKey) as Uint8Array | null;
+    if (drawn !== null && isLeft(drawn)) return drawn;
     const own = writes.all().find(({ key, row }) => row.live && context.mayList('randomkey', key));
     if (own !== undefined || drawn === null) return own?.key ?? null;
   }
-  throw outdatedError(args);
+  const count = roundedUp(writes.all().length);
+  const first = compute(`first ${count}`, function* (view, _args, asker) {
+    const keys: Uint8Array[] = [];
+    yield* rowAfter(view, {}, count, (key) => asker.mayList('randomkey', key) && keys.push(key) > 0);
+    return keys;
+  });
+  return first.find(isLeft) ?? null;
 }
 
 /**

@@ -6,15 +6,15 @@ import { dumpCommands } from './key-dump.ts';
 import { expiryCommands } from './key-expiry.ts';
 import { objectCommands } from './key-object.ts';
 import { plainKeyCommands } from './key-plain.ts';
-import { rangeCommands } from './range.ts';
-import { scanCommands } from './scan.ts';
+import { keyRangeCommands } from './range-in-script.ts';
+import { listingCommands } from './scan-in-script.ts';
 
 export const keyCommands: readonly Command[] = [
   ...plainKeyCommands,
   ...expiryCommands,
   ...databaseCommands,
-  ...scanCommands,
+  ...listingCommands,
   ...objectCommands,
   ...dumpCommands,
-  ...rangeCommands,
+  ...keyRangeCommands,
 ];

@@ -23,7 +23,6 @@ import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { SLICE_CELLS, slotOfPrefix } from './scan.ts';
-import { isListedAnew, outdatedError, type ScriptQuery } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { containsRange, isEmptyRange, keyAfter, type KeyRange } from '../../keyspace/order/key-range.ts';
 import { walkInOrder } from './ordered-walk.ts';
@@ -60,7 +59,6 @@ export const rangeCommands: readonly Command[] = [
       'O(N) for N keys returned from an ordered prefix, and otherwise O(S+N) for S slots and N keys in the range',
     ),
     runSliced: range,
-    inScript: rangeInScript,
   }),
 ];
 
@@ -91,6 +89,39 @@ function* range(view: View, args: Args, context: Context): Sliced<Reply> {
   const max = endOf(args, 2);
   const options = rangeOptions(args);
   if (options.limit === 0 || min.infinite > 0 || max.infinite < 0) return [];
+  if (!options.withValues) return yield* keysBetween(view, [min, max], options, context);
+  const [entries] = yield* rangeEntries(view, [min, max], options, context);
+  return rangeReply(entries, options, context);
+}
+
+/** The value is null if it was not asked for, or is no string. */
+export type RangeEntry = readonly [key: Uint8Array, value: Uint8Array | null];
+
+export function rangeReply(entries: readonly RangeEntry[], options: RangeOptions, { protocol }: Context): Reply {
+  if (!options.withValues) return entries.map(([key]) => key);
+  if (protocol === 3) return entries;
+  const flat: Reply[] = [];
+  for (const [key, value] of entries) flat.push(key, value);
+  return flat;
+}
+
+/** Also returns the key after which the range goes on, if the limit was reached. */
+export function* rangeEntries(
+  view: View,
+  ends: [End, End],
+  options: RangeOptions,
+  context: Context,
+): Sliced<[RangeEntry[], Uint8Array | undefined]> {
+  const keys = yield* keysBetween(view, ends, options, context);
+  return [options.withValues ? yield* withValues(view, keys) : keys.map((key) => [key, null]), keys[options.limit - 1]];
+}
+
+function* keysBetween(
+  view: View,
+  [min, max]: [End, End],
+  options: RangeOptions,
+  context: Context,
+): Sliced<Uint8Array[]> {
   let keys = yield* orderedKeys(view, keyRangeOf(min, max), options, context);
   if (keys === undefined) {
     const rows = view.scan({ ...scanOptions(min, max), reverse: options.reverse, budget: SLICE_CELLS });
@@ -100,17 +131,10 @@ function* range(view: View, args: Args, context: Context): Sliced<Reply> {
       rows.close();
     }
   }
-  return options.withValues ? yield* withValues(view, keys, context.protocol) : keys;
+  return keys;
 }
 
-function rangeInScript({ args, writes, ask }: ScriptQuery<Context>): Reply {
-  const [min, max, options] = [endOf(args, 1), endOf(args, 2), rangeOptions(args)];
-  if (writes.all().some((each) => isWithin(each.key, min, max) && (options.withValues || isListedAnew(each))))
-    throw outdatedError(args);
-  return ask();
-}
-
-function keyRangeOf(min: End, max: End): KeyRange {
+export function keyRangeOf(min: End, max: End): KeyRange {
   const textOf = (key: Uint8Array, isAfter: boolean): string => (isAfter ? keyAfter(latin1(key)) : latin1(key));
   return {
     from: min.key === undefined ? '' : textOf(min.key, !min.inclusive),
@@ -152,7 +176,7 @@ export function endOf(args: Args, i: number): End {
 }
 
 /** Parses the arguments after the ends. Throws `CommandError`. */
-function rangeOptions(args: Args): RangeOptions {
+export function rangeOptions(args: Args): RangeOptions {
   let limit = Number.POSITIVE_INFINITY;
   let reverse = false;
   let wantsValues = false;
@@ -180,17 +204,6 @@ function scanOptions(min: End, max: End): ScanOptions {
 /** The only slot that can have keys of the range. Returns undefined if any slot can. */
 function slotOfRange(min: End, max: End): number | undefined {
   return min.key && max.key && slotOfPrefix(commonPrefix(min.key, max.key));
-}
-
-/** Whether a key is between the ends. */
-export function isWithin(key: Uint8Array, min: End, max: End): boolean {
-  if (min.key !== undefined) {
-    const order = compareBytes(key, min.key);
-    if (order < 0 || (order === 0 && !min.inclusive)) return false;
-  }
-  if (max.key === undefined) return true;
-  const order = compareBytes(key, max.key);
-  return order < 0 || (order === 0 && max.inclusive);
 }
 
 function commonPrefix(a: Uint8Array, b: Uint8Array): Uint8Array {
@@ -229,8 +242,8 @@ function* bestKeys(rows: RowScan, { limit, reverse }: RangeOptions, context: Con
   return keys.length > limit ? keys.slice(0, limit) : keys;
 }
 
-function* withValues(view: View, keys: readonly Uint8Array[], protocol: 2 | 3): Sliced<Reply> {
-  const reply: Reply[] = [];
+function* withValues(view: View, keys: readonly Uint8Array[]): Sliced<RangeEntry[]> {
+  const entries: RangeEntry[] = [];
   let bytes = 0;
   let loadingUpTo = 0;
   const readAhead = (from: number): void => {
@@ -248,11 +261,10 @@ function* withValues(view: View, keys: readonly Uint8Array[], protocol: 2 | 3): 
     if (value === undefined) continue;
     bytes += key.length + (value?.length ?? 0);
     if (bytes > RANGE_BYTES_MAX) throw tooMuch(`${RANGE_BYTES_MAX} bytes`);
-    if (protocol === 3) reply.push([key, value]);
-    else reply.push(key, value);
+    entries.push([key, value]);
     if ((i + 1) % SLICE_VALUES === 0) view.forgetUnchanged();
   }
-  return reply;
+  return entries;
 }
 
 /** Returns a copy of the value, null if it is not a string, or undefined if the key is gone. */

@@ -29,7 +29,6 @@ import { clampedIntegerOf } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { cursorOfSlot, type ScanTokens, slotOfCursor } from './scan-tokens.ts';
-import { isListedAnew, type OwnWrites, type ScriptQuery, type WrittenKey } from '../script-query.ts';
 import type { Sliced } from '../sliced.ts';
 import { Pacer } from '../../util/budget.ts';
 import { copyOf, latin1 } from '../../util/bytes.ts';
@@ -70,7 +69,6 @@ export const scanCommands: readonly Command[] = [
     access: 'read',
     doc: keyDoc('Iterates over the keys of the database.', '2.8.0', 'O(1) per call, O(N) for a full iteration'),
     runSliced: (view, args, context) => scan('scan', view, args, context),
-    inScript: (query) => scanInScript('scan', query),
   }),
   // Without a `request_policy` it covers the whole cluster at a shard port too, so its cursor need not name a node.
   keyCommand({
@@ -86,7 +84,6 @@ export const scanCommands: readonly Command[] = [
       'O(1) per call, O(N) for a full iteration',
     ),
     runSliced: (view, args, context) => scan('clusterscan', view, args, context),
-    inScript: (query) => scanInScript('clusterscan', query),
   }),
   keyCommand({
     name: 'keys',
@@ -98,7 +95,6 @@ export const scanCommands: readonly Command[] = [
     access: 'read',
     doc: keyDoc('Returns all keys that match a pattern.', '1.0.0', 'O(N) for N keys in the database'),
     runSliced: keys,
-    inScript: keysInScript,
   }),
 ];
 
@@ -115,21 +111,39 @@ export interface ScanFilter extends ScanBounds {
   slot: number | undefined;
 }
 
+export type ScanPage = readonly [next: string, keys: readonly Uint8Array[]];
+
 function* scan(command: ScanFilter['command'], view: View, args: Args, context: Context): Sliced<Reply> {
+  const [page] = yield* scanPages(view, { cursor: cursorOf(args), most: 1 }, scanFilter(command, args), context);
+  return page as ScanPage;
+}
+
+/** Returns the replies of up to `most` calls in succession, and at least one. */
+export function* scanPages(
+  view: View,
+  { cursor, most }: { cursor: number; most: number },
+  filter: ScanFilter,
+  context: Context,
+): Sliced<ScanPage[]> {
   const { scanTokens } = context;
-  const cursor = cursorOf(args);
-  const filter = scanFilter(command, args);
   const limit = Math.max(filter.count * CELLS_PER_COUNT, MIN_CELLS);
-  const range = orderedRest(view, cursor, filter, scanTokens);
-  const reply = range && (yield* scanInOrder(view, { range, limit }, filter, context));
-  if (reply !== undefined) return reply;
+  const pages: ScanPage[] = [];
+  const wantsMore = (): boolean => pages.length < most && pages.at(-1)?.[0] !== '0';
+  while (wantsMore()) {
+    const range = orderedRest(view, Number(pages.at(-1)?.[0] ?? cursor), filter, scanTokens);
+    const ordered = range && (yield* scanInOrder(view, { range, limit }, filter, context));
+    if (ordered === undefined) break;
+    pages.push(ordered);
+  }
+  if (pages.length > 0) return pages;
   const options = scanStart(view, cursor, filter, scanTokens);
-  if (options === undefined) return ['0', []];
+  if (options === undefined) return [['0', []]];
   const budget = Math.min(limit, SLICE_CELLS);
-  const page = { budget, limit, seen: 0 };
-  const rows = view.scan({ ...options, budget, wanted: filter.count, passes: passingMisfits(filter, page) });
+  const page = { budget, limit, seen: 0, hasRow: false };
+  const rows = view.scan({ ...options, budget, wanted: filter.count * most, passes: passingMisfits(filter, page) });
   try {
-    return yield* scanRows(rows, filter, context, page);
+    for (; wantsMore(); page.seen = 0) pages.push(yield* scanRows(rows, filter, context, page));
+    return pages;
   } finally {
     rows.close();
   }
@@ -140,6 +154,8 @@ interface Page {
   readonly budget: number;
   readonly limit: number;
   seen: number;
+  /** Whether the previous page has left the scan at a row that it has not shown. */
+  hasRow: boolean;
 }
 
 /** A key without the pattern's prefix is counted, but not read. The last row of a page is read, to continue after it. */
@@ -179,9 +195,9 @@ function* scanInOrder(
   { range, limit }: { range: KeyRange; limit: number },
   filter: ScanFilter,
   context: Context,
-): Sliced<Reply | undefined> {
+): Sliced<ScanPage | undefined> {
   if (isEmptyRange(range)) return ['0', []];
-  const found: Reply[] = [];
+  const found: Uint8Array[] = [];
   let seen = 0;
   const walk = {
     range,
@@ -200,16 +216,17 @@ function* scanInOrder(
   return [String(context.scanTokens.cursorAfter(0, entry)), found];
 }
 
-function* scanRows(rows: RowScan, filter: ScanFilter, context: Context, page: Page): Sliced<Reply> {
+function* scanRows(rows: RowScan, filter: ScanFilter, context: Context, page: Page): Sliced<ScanPage> {
   const { budget, limit } = page;
   const tokens = context.scanTokens;
-  const found: Reply[] = [];
+  const found: Uint8Array[] = [];
   let cells = 0;
   let last: Uint8Array | undefined;
   const pacer = new Pacer();
   for (;;) {
     if (pacer.isDue) yield* pacer.rest(undefined);
-    const step = rows.next();
+    const step = page.hasRow ? scanStep.FOUND : rows.next();
+    page.hasRow = false;
     if (step === scanStep.MISS) yield rows.load();
     else if (step === scanStep.ABSENT) return ['0', found];
     else if (step === scanStep.PAUSE) {
@@ -223,6 +240,7 @@ function* scanRows(rows: RowScan, filter: ScanFilter, context: Context, page: Pa
       // One more row was read to see whether the slot has any: if not, no token is needed.
       const slot = slotOfHead(last as Uint8Array);
       const next = rows.slot === slot ? tokens.cursorAfter(slot, last as Uint8Array) : cursorOfSlot(rows.slot);
+      page.hasRow = true;
       return [String(next), found];
     } else {
       if (++page.seen === filter.count) last = rows.physicalKey;
@@ -255,7 +273,7 @@ export function cursorOf(args: Args, at = 1): number {
   return sign === '-' && Number(digits) > 0 ? Number(CURSOR_MAX) : Number(digits);
 }
 
-function scanFilter(command: ScanFilter['command'], args: Args): ScanFilter {
+export function scanFilter(command: ScanFilter['command'], args: Args): ScanFilter {
   const filter: ScanFilter = {
     count: DEFAULT_SCAN_COUNT,
     pattern: undefined,
@@ -291,7 +309,7 @@ export function readScanOption(bounds: ScanBounds, name: string, args: Args, i: 
   return true;
 }
 
-function isWanted(rows: Pick<RowScan, 'key' | 'type'>, filter: ScanFilter): boolean {
+export function isWanted(rows: Pick<RowScan, 'key' | 'type'>, filter: ScanFilter): boolean {
   if (filter.type !== undefined && typeName(rows.type).toLowerCase() !== filter.type) return false;
   return filter.pattern === undefined || globMatchesInTime(filter.pattern, rows.key);
 }
@@ -299,7 +317,7 @@ function isWanted(rows: Pick<RowScan, 'key' | 'type'>, filter: ScanFilter): bool
 function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   const pattern = args.at(1);
   const all = matchesAll(pattern);
-  const found: Reply[] = [];
+  const found: Uint8Array[] = [];
   const take = (key: Uint8Array): true => {
     if ((!all && !globMatchesInTime(pattern, key)) || !context.mayList('keys', key)) return true;
     if (found.length === KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
@@ -326,42 +344,6 @@ function* keys(view: View, args: Args, context: Context): Sliced<Reply> {
   } finally {
     rows.close();
   }
-}
-
-function scanInScript(command: ScanFilter['command'], { args, context, writes, ask }: ScriptQuery<Context>): Reply {
-  const [next, found] = ask() as [Reply, Uint8Array[]];
-  const filter = scanFilter(command, args);
-  // A walk need not return the keys that are created after its first page.
-  const added = cursorOf(args) === 0 ? writes.all() : [];
-  const isShown = ({ key, row: { type } }: WrittenKey): boolean =>
-    isWanted({ key, type }, filter) &&
-    (filter.slot === undefined || filter.slot === slotOf(key, 0, key.length)) &&
-    context.mayList(command, key);
-  return [next, corrected(found, writes, added, isShown)];
-}
-
-function keysInScript({ args, context, writes, ask }: ScriptQuery<Context>): Reply {
-  const pattern = args.at(1);
-  const isShown = ({ key }: WrittenKey): boolean =>
-    (matchesAll(pattern) || globMatchesInTime(pattern, key)) && context.mayList('keys', key);
-  return corrected(ask() as Uint8Array[], writes, writes.all(), isShown);
-}
-
-/** Removes the found keys that the writes have hidden, and appends those of `added` that they have brought. */
-function corrected(
-  found: readonly Uint8Array[],
-  writes: OwnWrites,
-  added: readonly WrittenKey[],
-  isShown: (written: WrittenKey) => boolean,
-): Uint8Array[] {
-  const brought = new Map(
-    added.filter((each) => each.row.live && isListedAnew(each) && isShown(each)).map(({ row, key }) => [row, key]),
-  );
-  const kept = found.filter((key) => {
-    const row = writes.find(key);
-    return row === undefined || (row.live && !brought.has(row) && isShown({ key, row }));
-  });
-  return [...kept, ...brought.values()];
 }
 
 /** The only slot with keys that begin with `prefix`: that of its hash tag, if it has one. */

@@ -19,7 +19,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { type AccessServer, deny } from '../acl/access.ts';
 import { isRestricted } from '../acl/key-access.ts';
 import type { Args } from '../../commands/args.ts';
-import { type AnyCommand, Client, type DataServer } from '../client.ts';
+import { type AnyCommand, Client, type DataServer, type ClientContext } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { UseCounter } from '../eviction-control.ts';
 import { OOM } from '../oom.ts';
@@ -38,8 +38,8 @@ import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { type KnownCommand, ScriptCommands, type TableServer } from './script-commands.ts';
 import type { ScriptTrace, TracedCall } from './script-trace.ts';
 import { OwnWrites } from '../../commands/script-query.ts';
-import { WholeWanted } from './script-wholes.ts';
-import { inOneGo } from '../../commands/sliced.ts';
+import { WholeWanted, type WholeAnswer } from './script-wholes.ts';
+import { inOneGo, type Sliced } from '../../commands/sliced.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 const UNKNOWN = new ErrorReply('ERR Unknown Redis command called from script');
@@ -193,8 +193,6 @@ class CallingScript implements ScriptWorld {
   private readonly commands: ScriptCommands;
   /** The keys that the caller declared. */
   private readonly keys: readonly string[];
-  /** How often it has asked each question about a whole database. */
-  private asked: Map<string, number> | undefined = undefined;
   private writes: OwnWrites | undefined = undefined;
 
   constructor(client: Client, call: ScriptCall, keys: readonly string[], commands: ScriptCommands) {
@@ -307,20 +305,17 @@ class CallingScript implements ScriptWorld {
   /** A command on whole databases in a cluster. Throws `WholeWanted` unless the answers that it needs are known. */
   private query(command: AnyCommand, args: Args): Reply {
     const { view, client } = this;
-    if (command.inScript === undefined) return this.askOnce(command, args);
+    const ask = (): Reply => this.askOnce<Reply>(command, args);
     view.database = client.database;
-    const ask = (handler?: AnyCommand['runSliced']): Reply => {
-      const reply = this.askOnce(command, args, handler);
-      if (reply instanceof ErrorReply) throw new CommandError(reply.message);
-      return reply;
-    };
     try {
+      if (command.inScript === undefined) return ask();
       return command.inScript({
         view,
         args,
         context: client.context,
         writes: (this.writes ??= new OwnWrites(view)),
         ask,
+        compute: (topic, work) => this.askOnce(command, args, topic, work),
       });
     } catch (thrown) {
       if (thrown instanceof CommandError) return thrown.reply;
@@ -328,18 +323,32 @@ class CallingScript implements ScriptWorld {
     }
   }
 
-  private askOnce(own: AnyCommand, args: Args, runSliced?: AnyCommand['runSliced']): Reply {
+  /** Returns the result of `work`, or else the command's reply. Throws `CommandError`, `WholeWanted`. */
+  private askOnce<T>(
+    own: AnyCommand,
+    args: Args,
+    topic?: string,
+    work?: (view: View, args: Args, context: ClientContext) => Sliced<T>,
+  ): T {
     const { database, protocol } = this.client;
-    const command = runSliced === undefined ? own : { ...own, runSliced };
-    const words = [database, protocol, command === own, ...args.words().map((word) => latin1(word))].join('\0');
-    const asked = (this.asked ??= new Map());
-    const times = asked.get(words) ?? 0;
-    asked.set(words, times + 1);
-    const answers = (this.context.client.wholeAnswers ??= new Map());
-    const question = `${times}\0${words}`;
+    const question = JSON.stringify([database, protocol, topic, args.words().map((word) => latin1(word))]);
+    const answers = (this.context.client.wholeAnswers ??= new Map<string, WholeAnswer>());
     const known = answers.get(question);
-    if (known !== undefined) return known;
-    throw new WholeWanted({ command, args: args.copy(), database, protocol, answers, question });
+    if (known?.value instanceof ErrorReply) throw new CommandError(known.value.message);
+    if (known !== undefined) return known.value as T;
+    let result: T | null = null;
+    const command: AnyCommand =
+      work === undefined
+        ? own
+        : {
+            ...own,
+            *runSliced(view, words, context) {
+              result = yield* work(view, words, context);
+              return null;
+            },
+          };
+    const answer = (reply: Reply): void => void answers.set(question, { database, value: reply ?? result });
+    throw new WholeWanted({ command, args: args.copy(), database, protocol, answer });
   }
 
   private run(command: AnyCommand, args: Args): Reply {

@@ -29,9 +29,9 @@ export class ScriptDirectory implements SeriesDirectory {
 
   *find(filter: readonly Condition[]): Sliced<Labelled[]> {
     const { query, committed, pacer } = this;
-    const indexed = query.ask(function* (view, args, { client }) {
+    const indexed = query.compute('keys', function* (view, args, { client }) {
       return (yield* committed({ view, args, client }).find(filter)).map(({ key }) => bytesOf(key));
-    }) as Uint8Array[];
+    });
     const unchanged = indexed.filter((key) => query.writes.find(key) === undefined);
     const found: Labelled[] = [];
     for (const key of [...unchanged, ...query.writes.all().map((each) => each.key)]) {

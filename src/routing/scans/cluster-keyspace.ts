@@ -16,12 +16,11 @@ import { DamagedError } from '../../util/byte-cursor.ts';
 import { INDEXED_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { raiseMarks } from '../../repl/replica/flush-core.ts';
-import { markRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
+import { markRowOf } from '../../keyspace/rows/row-name.ts';
 import { KeyCounts } from '../../repl/reads/key-counts.ts';
 import type { SlotQuorums } from '../../repl/reads/slot-quorums.ts';
 import { RowLists } from '../../repl/reads/row-lists.ts';
 import type { RowReader } from '../../repl/reads/row-reader.ts';
-import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import type { Args } from '../../commands/args.ts';
@@ -32,7 +31,7 @@ import { DAMAGED_ROW, FLUSHED_IN_PART, NO_SWAP, UNLISTED } from '../../commands/
 import { ErrorReply, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { QUORUM } from '../../repl/coordinator/level.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
-import { likelyRows, WholeWanted } from '../../dispatch/scripts/script-wholes.ts';
+import { WholeWanted } from '../../dispatch/scripts/script-wholes.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { View } from '../../keyspace/rows/view.ts';
@@ -148,30 +147,23 @@ export class ClusterKeyspace {
     }
   }
 
-  /**
-   * Runs a command on a whole database, such as KEYS, that a script has called, and passes the reply to `wanted`.
-   * Returns the keys in that reply, because the script is likely to read them next.
-   */
-  async tell(client: Client, wanted: WholeWanted): Promise<RowName[]> {
+  /** Runs a command on a whole database, such as KEYS, that a script has called, and passes the reply to `wanted`. */
+  async tell(client: Client, wanted: WholeWanted): Promise<void> {
     const { command, args, database } = wanted;
-    const reply = ownBytes(await this.run(this.askerFor(client, wanted), command, args, database));
-    wanted.answer(reply);
-    const physical = this.server.keyspace.physicalDatabase(database);
-    return likelyRows([reply], (key) => rowNameOf(physical, key, 0, key.length));
+    wanted.answer(ownBytes(await this.run(this.askerFor(client, wanted), command, args, database)));
   }
 
   /**
-   * Runs `work`. Whenever a script in `work` queries a whole database, fetches the answer and restarts `work` with the
-   * keys that the script is likely to read next. Returns `tooOften` if there are too many such queries.
+   * Runs `work`. Whenever a script in `work` queries a whole database, fetches the answer and restarts `work`. Returns
+   * `tooOften` if there are too many such queries.
    */
-  async telling<T>(client: Client, tooOften: T, work: (likely: readonly RowName[]) => Promise<T>): Promise<T> {
-    const likely: RowName[] = [];
+  async telling<T>(client: Client, tooOften: T, work: (isRestart: boolean) => Promise<T>): Promise<T> {
     for (let round = 0; round <= MAX_DATABASE_QUERIES; round++) {
       try {
-        return await work(likely);
+        return await work(round > 0);
       } catch (thrown) {
         if (!(thrown instanceof WholeWanted)) throw thrown;
-        for (const row of await this.tell(client, thrown)) likely.push(row);
+        await this.tell(client, thrown);
       }
     }
     return tooOften;

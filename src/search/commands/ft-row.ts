@@ -4,8 +4,8 @@ import type { Args } from '../../commands/args.ts';
 import type { Command } from '../../commands/command.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, type Reply, SimpleString } from '../../commands/reply.ts';
-import { isOrWas, outdatedError, type ScriptQuery } from '../../commands/script-query.ts';
-import type { Sliced } from '../../commands/sliced.ts';
+import { isOrWas, type ScriptQuery } from '../../commands/script-query.ts';
+import { inOneGo, type Sliced } from '../../commands/sliced.ts';
 import { noEvents } from '../../commands/events.ts';
 import type { Env } from '../../env/env.ts';
 import { JsonError } from '../../json/value.ts';
@@ -20,6 +20,8 @@ import type { Search } from '../query/search.ts';
 import type { ServerContext } from '../../admin/server-command.ts';
 import { budget } from '../../util/budget.ts';
 import { latin1 } from '../../util/bytes.ts';
+import type { Compute } from '../service/script-search.ts';
+import { coversKey } from '../query/definition.ts';
 
 export interface SearchContext extends ServerContext {
   readonly searches: Searches;
@@ -65,29 +67,35 @@ export function ftRow(row: FtRow): SearchCommand {
       : { flags: ['readonly', 'module'], access: 'read' }),
     categories: ['search', ...categories],
     doc: { summary, since, group: 'search', complexity },
-    ...(row.readsDocuments && { inScript: queryInScript }),
-    *runSliced(view, args, { client, server, searches }) {
-      try {
-        return yield* run({ view, args, client, server, searches });
-      } catch (error) {
-        if (error instanceof SearchError) throw new CommandError(error.message);
-        throw error instanceof JsonError ? new CommandError(`ERR ${encodeText(error.message)}`) : error;
-      }
-    },
+    ...(row.readsDocuments && { inScript: (query) => queryInScript(query, run) }),
+    runSliced: (view, args, { client, server, searches }) =>
+      withCommandErrors(run, { view, args, client, server, searches }),
   };
 }
 
-/** The replicas search their indexes, which lack what the script has written. */
-function queryInScript({ args, writes, ask }: ScriptQuery<SearchContext>): Reply {
+function* withCommandErrors<C, T>(work: (caller: C) => Sliced<T>, caller: C): Sliced<T> {
+  try {
+    return yield* work(caller);
+  } catch (error) {
+    if (error instanceof SearchError) throw new CommandError(error.message);
+    throw error instanceof JsonError ? new CommandError(`ERR ${encodeText(error.message)}`) : error;
+  }
+}
+
+/** The indexes of the replicas lack what the script has written. If that matters, the command runs inside the script. */
+function queryInScript(query: ScriptQuery<SearchContext>, run: FtRow['run']): Reply {
+  const { view, args, context, writes, ask } = query;
   const written = writes.all(INDEXED_DATABASE);
   if (written.length === 0) return ask();
-  const [type, ...prefixes] = ask(function* (view, words, { client, searches }) {
-    const index = yield* searches.find({ view, args: words, client }, words.text(1));
-    return index === undefined ? [] : [coveredRowsOf(index.definition).type, ...index.definition.prefixes];
-  }) as [number, ...ByteText[]];
-  if (prefixes.some((prefix) => written.some((each) => isOrWas(type, each) && latin1(each.key).startsWith(prefix))))
-    throw outdatedError(args);
-  return ask();
+  const compute: Compute = (topic, work) =>
+    query.compute(topic, (whole, words, { client }) => withCommandErrors(work, { view: whole, args: words, client }));
+  const index = compute('index', (caller) => context.searches.find(caller, caller.args.text(1)));
+  if (index === undefined) return ask();
+  const { type } = coveredRowsOf(index.definition);
+  const covered = written.filter((each) => isOrWas(type, each) && coversKey(index.definition, latin1(each.key)));
+  if (covered.length === 0) return ask();
+  const script = context.searches.withWrites(index, { view, written: covered, compute });
+  return inOneGo(withCommandErrors(run, { ...context, view, args, script }));
 }
 
 /** The arguments from `first` on. */

@@ -50,6 +50,8 @@ export interface QueryOptions {
   readonly limit: number;
   /** If given, the total is not counted beyond this number. */
   readonly atMost: number | undefined;
+  /** Keys that count as no match, whatever the replicas say. */
+  readonly hidden?: ReadonlySet<ByteText>;
 }
 
 export type QueryEffect<H> =
@@ -95,13 +97,14 @@ export class QueryCore<H extends Ranked> {
   }
 
   private *run(): Steps<H, QueryEffect<H>> {
-    const { offset, limit, atMost } = this.options;
+    const { offset, limit, atMost, hidden } = this.options;
     const wanted = atMost ?? (limit === 0 ? 0 : offset + limit);
     // A retry does not continue from the horizon, because a key may have moved across it meanwhile.
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const asked = Math.min(wanted * 2 ** round, Math.max(2 * wanted, MAX_RETRY_MATCHES));
       this.verdicts.clear();
-      const lists = yield* this.list({ limit: asked, isCounted: atMost === undefined });
+      for (const key of hidden ?? []) this.verdicts.set(key, false);
+      const lists = yield* this.list({ limit: asked && asked + this.verdicts.size, isCounted: atMost === undefined });
       const entries = yield* this.firstMatches(lists, wanted);
       if (entries.length < wanted && lists.some(({ hasMore }) => hasMore)) continue;
       const hits = entries.slice(offset, offset + limit).map(({ hit }) => must(hit, 'a key of the page was read'));
@@ -116,9 +119,9 @@ export class QueryCore<H extends Ranked> {
   private *firstMatches(lists: readonly ReplicaList[], wanted: number): Steps<H, readonly Entry<H>[]> {
     const { order, buckets, offset, limit } = this.options;
     const { candidates, horizon } = mergeLists(lists, order, buckets);
-    let entries: Entry<H>[] = candidates;
+    let entries: Entry<H>[] = candidates.filter(({ key }) => !this.verdicts.has(key));
     // A committed transaction may not have written its keys yet, so no replica's index can be trusted for them.
-    let unsure = [...lockedKeys(lists).keys()];
+    let unsure = [...lockedKeys(lists).keys()].filter((key) => !this.verdicts.has(key));
     for (;;) {
       for (const [place, { key, isAgreed, hit }] of entries.slice(0, wanted).entries()) {
         const isShown = place >= offset && place < offset + limit;
@@ -138,8 +141,13 @@ export class QueryCore<H extends Ranked> {
 
   /** Returns the number of matches. Requires: the locked keys of the lists have been read. */
   private *count(lists: readonly ReplicaList[]): Steps<H, number> {
-    const { buckets } = this.options;
-    const { sum, disputed } = agreedCounts(lists, buckets);
+    const { buckets, hidden = [] } = this.options;
+    // Only the keys of a bucket tell whether a hidden one was counted.
+    const { sum, disputed } = agreedCounts(
+      lists,
+      buckets,
+      Array.from(hidden, (key) => buckets.bucketOf(key)),
+    );
     const locked = lockedKeys(lists);
     let total = sum;
     for (const [key, isMatch] of this.verdicts) {

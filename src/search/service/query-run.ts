@@ -47,9 +47,24 @@ export interface QuerySource {
   read<R>(keys: readonly ByteText[], inspect: Inspect<R>): Sliced<readonly R[]>;
 }
 
-export function* findPage<T>(source: QuerySource, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
+const NO_KEYS: ReadonlySet<ByteText> = new Set();
+
+export function findPage<T>(source: QuerySource, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
+  return findPageWithout(NO_KEYS, source, search, page);
+}
+
+/** Answers as if the hidden keys did not match. Also returns the statistics from which the scores were computed. */
+export function* findPageWithout<T>(
+  hidden: ReadonlySet<ByteText>,
+  source: QuerySource,
+  search: Search,
+  page: PageRequest<T>,
+): Sliced<Page<T> & { readonly statistics: Statistics }> {
   const statistics = page.limit > 0 ? yield* statisticsFor(source, search) : NO_STATISTICS;
-  return yield* source.withReplicas((replicas) => attempt({ source, replicas, search, statistics }, page));
+  const found = yield* source.withReplicas((replicas) =>
+    attempt({ source, replicas, search, statistics, hidden }, page),
+  );
+  return { ...found, statistics };
 }
 
 interface Attempt {
@@ -57,11 +72,12 @@ interface Attempt {
   readonly replicas: Replicas;
   readonly search: Search;
   readonly statistics: Statistics;
+  readonly hidden: ReadonlySet<ByteText>;
 }
 
-function* attempt<T>({ source, replicas, search, statistics }: Attempt, page: PageRequest<T>): Sliced<Page<T>> {
+function* attempt<T>({ source, replicas, search, statistics, hidden }: Attempt, page: PageRequest<T>): Sliced<Page<T>> {
   const { offset, limit, atMost, load } = page;
-  const core = new QueryCore<Match>({ order: search.order, buckets: replicas, offset, limit, atMost });
+  const core = new QueryCore<Match>({ order: search.order, buckets: replicas, offset, limit, atMost, hidden });
   for (let event: QueryEvent<Match> = { kind: 'start' }; ;) {
     const effect: QueryEffect<Match> = contained(() => core.step(event));
     switch (effect.kind) {
@@ -95,15 +111,29 @@ function contained<T>(merge: () => T): T {
   }
 }
 
-function* statisticsFor(source: QuerySource, search: Search): Sliced<Statistics> {
+export function* statisticsFor(source: QuerySource, search: Search): Sliced<Statistics> {
   return search.scoredWords.length === 0 ? NO_STATISTICS : yield* source.statistics();
 }
 
-function recheck<T>(search: Search, statistics: Statistics, load: Load<T>): Inspect<Hit<T> | undefined> {
+export function recheck<T>(search: Search, statistics: Statistics, load: Load<T>): Inspect<Hit<T> | undefined> {
   const task = matchTask(search, statistics);
   return (view, row) => {
     const match = inspectRow(view, row, task);
     return match && { ...match, contents: load(view, row) };
+  };
+}
+
+/** Walks all matches, with the writes of its script if the first caller has one. */
+export function matchesOf<T>(
+  sourceFor: (caller: Caller) => QuerySource,
+  search: Search,
+  load: Load<T>,
+  purpose?: object,
+): Matches<T> {
+  let walk: Matches<T> | undefined;
+  return {
+    next: (caller) =>
+      (walk ??= caller.script?.matches(search, load, purpose) ?? new MatchWalk(sourceFor, search, load)).next(caller),
   };
 }
 

@@ -76,10 +76,11 @@ export function lockedKeys(lists: readonly ReplicaList[]): ReadonlyMap<ByteText,
   return new Map(lists.flatMap(({ locked }) => [...locked]));
 }
 
-/** Adds up the buckets for which all replicas report the same keys, and returns the other buckets as disputed. */
+/** Adds up the buckets for which all replicas report the same keys, and returns the other buckets and the doubted ones as disputed. */
 export function agreedCounts(
   lists: readonly Pick<ReplicaList, 'counts'>[],
   buckets: ReplicaBuckets,
+  doubted: readonly number[] = [],
 ): { readonly sum: number; readonly disputed: ReadonlySet<number> } {
   const firsts: (BucketCount | undefined)[] = [];
   const allVotes: number[] = [];
@@ -91,9 +92,9 @@ export function agreedCounts(
     }
   }
   let sum = 0;
-  const disputed = new Set<number>();
+  const disputed = new Set(doubted);
   for (const first of firsts) {
-    if (first === undefined) continue;
+    if (first === undefined || disputed.has(first.bucket)) continue;
     const { bucket } = first;
     const votes = allVotes[bucket];
     if (votes === buckets.replicasOf(bucket)) sum += first.count;

@@ -23,6 +23,17 @@ export interface Caller {
   readonly view: View;
   readonly args: Args;
   readonly client: Client;
+  /** Set if the command runs in a script of a cluster that has written keys of the index (script-search.ts). */
+  readonly script?: ScriptedIndex;
+}
+
+/** An index together with a script's writes. The methods throw `Miss`, or abandon the script until the replicas have answered. */
+export interface ScriptedIndex {
+  readonly index: Index;
+  page<T>(search: Search, request: PageRequest<T>): Page<T>;
+  /** `purpose` tells apart the walks of one command. */
+  matches<T>(search: Search, load: Load<T>, purpose?: object): Matches<T>;
+  read<T>(search: Search, keys: readonly ByteText[], load: Load<T>): T[];
 }
 
 export interface Index {

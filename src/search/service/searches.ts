@@ -31,7 +31,7 @@ import {
 import { CatalogStore, checkMayChangeCatalog } from './catalog-store.ts';
 import { CursorTable } from './cursor-table.ts';
 import { isStaging, OwnSource } from './own-source.ts';
-import { findPage, MatchWalk, type QuerySource } from './query-run.ts';
+import { findPage, matchesOf, type QuerySource } from './query-run.ts';
 import type { Caller, Index, Load, Matches, Page, PageRequest, SearchService, Tuples } from './search-service.ts';
 import { awaited, untilLoaded } from '../../commands/waiting.ts';
 import { Emitter } from '../../util/emitter.ts';
@@ -41,6 +41,7 @@ import { type LocalRunner, LOCAL_RUNNER } from '../../dispatch/local-runner.ts';
 import type { SharedValues } from '../../dispatch/shared/shared-values.ts';
 import type { Projection } from '../query/projection.ts';
 import { TableWalk } from './table-walk.ts';
+import { ScriptSearch, type ScriptWrites } from './script-search.ts';
 
 const NO_PERMISSION = 'NOPERM User does not have the required permissions to query the index';
 const NO_PERMISSION_TO_CHANGE = 'NOPERM User does not have the required permissions to change the index';
@@ -100,6 +101,7 @@ export class Searches implements SearchService {
   }
 
   *find(caller: Caller, name: ByteText): Sliced<Index | undefined> {
+    if (caller.script !== undefined) return caller.script.index;
     const catalog = yield* this.catalog.read(caller, (known) => findIndex(known, name) !== undefined);
     const index = findIndex(catalog, name);
     if (index === undefined) return undefined;
@@ -158,14 +160,18 @@ export class Searches implements SearchService {
   }
 
   search<T>(caller: Caller, index: Index, search: Search, page: PageRequest<T>): Sliced<Page<T>> {
-    const found = findPage(this.sourceFor(caller, index, search), search, page);
+    const { script } = caller;
+    const found =
+      script === undefined
+        ? findPage(this.sourceFor(caller, index, search), search, page)
+        : untilLoaded(() => script.page(search, page));
     return search.request.normalizesScores === true
       ? normalizedPage({ service: this, index, search }, caller, found)
       : found;
   }
 
   matches<T>(index: Index, search: Search, load: Load<T>): Matches<T> {
-    const walk = new MatchWalk(this.sourcesOf(index, search), search, load);
+    const walk = matchesOf(this.sourcesOf(index, search), search, load);
     return search.request.normalizesScores === true ? normalizedMatches({ service: this, index, search }, walk) : walk;
   }
 
@@ -179,7 +185,13 @@ export class Searches implements SearchService {
   }
 
   read<T>(caller: Caller, index: Index, keys: readonly ByteText[], load: Load<T>): Sliced<readonly T[]> {
+    const { script } = caller;
+    if (script !== undefined) return untilLoaded(() => script.read(everything(index), keys, load));
     return this.sourceFor(caller, index, everything(index)).read(keys, load);
+  }
+
+  withWrites(index: Index, writes: ScriptWrites): ScriptSearch {
+    return new ScriptSearch(index, (search) => this.sourcesOf(index, search), writes);
   }
 
   /** Drops all indexes of a cluster whose indexed database has been flushed. Rejects with a `CommandError`. */

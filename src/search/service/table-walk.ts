@@ -27,8 +27,8 @@ import type { Projection } from '../query/projection.ts';
 import type { Search } from '../query/search.ts';
 import { budget } from '../../util/budget.ts';
 import { MAX_READ_KEYS } from './query-core.ts';
-import { MatchWalk, type QuerySource, type Replicas } from './query-run.ts';
-import type { Caller, Load, Tuples } from './search-service.ts';
+import { matchesOf, type QuerySource, type Replicas } from './query-run.ts';
+import type { Caller, Load, Matches, Tuples } from './search-service.ts';
 import { type Agreement, compareBuckets, compareKeys } from './table-agreement.ts';
 
 /** The size of one replica's table, and the share of the heap that those of all replicas may take. */
@@ -51,7 +51,7 @@ export class TableWalk implements Tuples {
   private readonly sourceFor: (caller: Caller) => QuerySource;
   private readonly projection: Projection;
   private readonly load: Load<Omit<KeyTuples, 'key'>>;
-  private readonly rows: MatchWalk<Omit<KeyTuples, 'key'>>;
+  private readonly rows: Matches<Omit<KeyTuples, 'key'>>;
   private usesTables: boolean;
   /** The hashes below `from` are done, but for `ready` and `unread`. */
   private from = 0;
@@ -66,10 +66,12 @@ export class TableWalk implements Tuples {
     this.projection = projection;
     this.usesTables = usesTables;
     this.load = (view, row) => ({ stamp: stampOf(row), tuples: inspectRow(view, row, task) ?? [] });
-    this.rows = new MatchWalk(sourceFor, search, this.load);
+    this.rows = matchesOf(sourceFor, search, this.load, projection);
   }
 
   *next(caller: Caller): Sliced<Chunk | undefined> {
+    // A table does not tell which of its tuples a script has outdated.
+    if (caller.script !== undefined) this.usesTables = false;
     for (;;) {
       const step = this.ready.next();
       if (step.done !== true) return step.value;

@@ -1,46 +1,11 @@
 /** MULTI, functions, read-only scripts, PUBLISH and PING in a pipeline. */
 
 import assert from 'node:assert/strict';
-import { Prng } from '../prng.ts';
 import type { ReplyText } from './operation.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import { distantNodes, msOf, repliesTo, ROUND_TRIP_MS, tenfold } from './round-trips.ts';
 import { scenario } from './scenario.ts';
-import { Stage } from './stage.ts';
-
-const LONG = 'v'.repeat(2_000);
-const READ = "return(redis.call('mget',unpack(KEYS)))";
-const LIBRARY = `#!lua name=counters
-redis.register_function('count', function(keys) return redis.call('incr', keys[1]) end)
-redis.register_function{function_name='show', flags={'no-writes'}, callback=function(keys) return redis.call('mget', unpack(keys)) end}`;
-
-/** Each `#` becomes a key. */
-const FORMS = [
-  'SET # 1',
-  'DEL #',
-  `RPUSH # ${LONG}`,
-  'PING',
-  'PING a b',
-  'PUBLISH news x',
-  'FCALL count 1 #',
-  'FCALL_RO show 2 # #',
-  'FCALL_RO count 1 #',
-  `EVAL ${READ} 2 # #`,
-  'EVAL return(redis.call(ARGV[1],KEYS[1])) 1 # incr',
-  "EVAL_RO return(redis.call('type',ARGV[1])) 1 # #",
-  'MULTI; INCR k0; EXPIRE k0 100; ECHO x; EXEC',
-  'MULTI; RPUSH k1 a; LLEN k1; BLPOP k1 0; EXEC',
-  'MULTI; INCR #; INCR #; PUBLISH news x; EXEC',
-  'MULTI; GET #; LLEN #; EXEC',
-  "MULTI; EVAL return(redis.call('append',ARGV[1],1)) 0 #; EXEC",
-  'MULTI; PING; EXEC',
-  'MULTI; EXEC',
-  'MULTI; MULTI; INCR #; DISCARD',
-  'MULTI; INCR #; GET; EXEC',
-  'MULTI; INCR #; DBSIZE; EXEC',
-  'WATCH k2; SET # 2; MULTI; GET #; EXEC',
-  'EXEC',
-];
+import { LIBRARY, LONG, READ } from './random-forms.ts';
 
 for (const [nodes, replicas] of [
   [3, 3],
@@ -73,22 +38,6 @@ for (const [nodes, replicas] of [
     await msOf(stage, tenfold(`RPUSH l# ${LONG}`));
     await takes(2 * rounds - 1, 'MULTI', 'RPUSH l# x', 'LLEN l#', 'EXEC');
     await takes(14, 'MULTI', 'INCR x#', 'INCR y#', 'EXEC', 'PING');
-  });
-
-  scenario(`they answer as on a standalone node, on ${nodes} nodes`, async (seed) => {
-    const random = new Prng(seed);
-    const forms = Array.from({ length: 200 }, () =>
-      random.pick(FORMS).replaceAll('#', () => `k${random.between(0, 5)}`),
-    );
-    const commands = [
-      ['FUNCTION', 'LOAD', LIBRARY],
-      ...forms.flatMap((form) => form.split('; ').map((each) => each.split(' '))),
-    ];
-    const repliesOn = async (shape: { nodes: number; replicas: number }): Promise<string[]> => {
-      const replies = await repliesTo(await Stage.open({ ...shape, seed, appendfsync: 'everysec' }), 0, commands);
-      return replies.map((reply, i) => `${commands[i]?.[0]}: ${reply}`);
-    };
-    assert.deepEqual(await repliesOn({ nodes, replicas }), await repliesOn({ nodes: 1, replicas: 1 }));
   });
 
   scenario(`a subscriber gets messages in order, and can read what preceded them, on ${nodes} nodes`, async (seed) => {
