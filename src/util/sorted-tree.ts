@@ -45,7 +45,8 @@ export class SortedTree<T> {
   walk({ reverse, isEarly, skipsTombstones = false }: TreeWalk<T>): () => T | undefined {
     const path: Node<T>[] = [];
     const descend = (from: Node<T> | undefined, isSeeking: boolean): void => {
-      for (let node = from; node !== undefined && !(skipsTombstones && node.hasOnlyTombstones);) {
+      for (let node = from; node !== undefined;) {
+        if (skipsTombstones && node.hasOnlyTombstones) return;
         const isPassed = isSeeking && isEarly(node.item);
         if (!isPassed) path.push(node);
         node = isPassed === reverse ? node.left : node.right;

@@ -547,8 +547,8 @@ export async function loadAhead(steps: ElementSteps, missed: Miss, made: number)
 function withRange(ranges: readonly DroppedRange[], range: DroppedRange): DroppedRange[] {
   const last = ranges.at(-1);
   if (last?.tag === range.tag && last.bytes === undefined && range.bytes === undefined) {
-    if (isSame(last.upper, range.lower)) return ranges.with(-1, { ...last, upper: range.upper });
-    if (isSame(range.upper, last.lower)) return ranges.with(-1, { ...last, lower: range.lower });
+    if (isSame(last.upper, range.lower)) return ranges.with(ranges.length - 1, { ...last, upper: range.upper });
+    if (isSame(range.upper, last.lower)) return ranges.with(ranges.length - 1, { ...last, lower: range.lower });
   }
   return [...ranges, range];
 }
