@@ -109,6 +109,7 @@ export function sharedInfo(
     ['total_cluster_links_buffer_limit_exceeded', 0],
     ['cluster_id', topology.clusterId],
     ['cluster_replicas', topology.replicas],
+    ['cluster_peers_relayed', metrics['peers_relayed'] ?? 0],
     ['cluster_machines', byMachine(replicas).size],
     ['cluster_voters', topology.voters.current.length],
     ['cluster_voters_in_reach', topology.voters.current.filter((id) => cluster.isHealthy(id)).length],

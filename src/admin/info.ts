@@ -51,6 +51,7 @@ function clusterFields(server: Server, client?: Client): InfoFields {
   return [
     enabled,
     ['cluster_slots_short_of_replicas', shortOfReplicas],
+    ['cluster_peers_relayed', cluster.busMetrics()['peers_relayed'] ?? 0],
     ['cluster_bus_exposure', server.busExposure()],
   ];
 }

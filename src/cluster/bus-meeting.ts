@@ -37,6 +37,9 @@ import type { NodeName } from './swim-message.ts';
 /** The timeout for dialling and the handshake. It allows three round trips around the world and a lost packet. */
 const CALL_MS = 2_000;
 
+/** After this time a call is also tried through other nodes. */
+const SLOW_CALL_MS = 100;
+
 /** The timeout for the handshake of an accepted connection. */
 const MEETING_MS = 2_000;
 
@@ -115,6 +118,8 @@ export interface MeetingHost {
   lost(connection: BusConnection, hello: HelloPeer, reason: string): void;
   /** Called when an authenticated node refuses this one because another process has its identity. */
   foundDuplicate(duplicate: DuplicateNode): void;
+  /** Looks for a third node through which the peer can be reached. */
+  seekDetour(peer: BusPeer): void;
   /** Sends a waiting message to the peer that was found at its address. */
   run(message: AddressedMessage, peer: BusPeer, address: string): void;
 }
@@ -182,12 +187,9 @@ export class BusMeeting implements ConnectionHost {
   // --- calls and accepted connections ------------------------------------------------------------------------------
 
   accept(socket: Connection): ConnectionEvents {
-    if (this.life.isOver) {
-      socket.destroy();
-      return NO_EVENTS;
-    }
+    if (this.life.isOver) return discard(socket);
     if (this.meetings.size >= MAX_MEETINGS) this.closeOldest();
-    return this.begin(socket, 'called');
+    return this.begin(socket, 'called').stream.carrier;
   }
 
   /** Dials the peer. Calls its `missed` if no node, or a different node, is at its address. */
@@ -207,28 +209,50 @@ export class BusMeeting implements ConnectionHost {
   private callTo(address: string): Call | undefined {
     const running = this.calls.get(address);
     if (running !== undefined) return running;
-    const at = parseHostPort(address);
-    if (at === undefined || this.life.isOver || this.calls.size >= MAX_CALLS) return undefined;
+    if (parseHostPort(address) === undefined || this.life.isOver || this.calls.size >= MAX_CALLS) return undefined;
     const startedMs = this.host.listeningMs();
     const call: Call = { address, startedMs, peers: new Set(), waiting: [], connection: undefined, found: undefined };
     this.calls.set(address, call);
+    this.dial(address, {
+      onOpen: (socket) => {
+        if (this.calls.get(address) !== call) return undefined;
+        call.connection = this.begin(socket, 'caller');
+        this.callOf.set(call.connection, call);
+        return call.connection.stream.carrier;
+      },
+      onFail: (error) => this.failed(call, error.message),
+    });
+    return call;
+  }
+
+  /** Opens a socket to a node's address. It is closed again if `onOpen` returns undefined. */
+  dial(
+    address: string,
+    events: { onOpen(socket: Connection): ConnectionEvents | undefined; onFail(error: Error): void },
+  ): void {
+    const at = parseHostPort(address);
     const tls = this.tls();
+    if (at === undefined) {
+      events.onFail(new Error(`${address} is not an address`));
+      return;
+    }
     this.network.connect({
       ...at,
       timeoutMs: CALL_MS,
       ...(tls === undefined ? {} : { tls }),
-      onOpen: (socket) => {
-        if (this.calls.get(address) !== call) {
-          socket.destroy();
-          return NO_EVENTS;
-        }
-        call.connection = this.begin(socket, 'caller');
-        this.callOf.set(call.connection, call);
-        return call.connection;
-      },
-      onFail: (error) => this.missed(call, error.message),
+      onOpen: (socket) => events.onOpen(socket) ?? discard(socket),
+      onFail: (error) => events.onFail(error),
     });
-    return call;
+  }
+
+  /** Begins the handshake on a tunnel that this node has opened. */
+  greet(tunnel: Connection): ConnectionEvents {
+    return this.life.isOver ? discard(tunnel) : this.begin(tunnel, 'caller').stream.carrier;
+  }
+
+  /** Whether a handshake with the peer is in progress. */
+  isGreeting({ name }: BusPeer): boolean {
+    return [...this.meetings].some(({ claimed, isClosed }) => !isClosed && claimed?.identity === name);
   }
 
   /** Closes a connection that both sides have agreed to give up (bus-idle.ts). */
@@ -269,6 +293,16 @@ export class BusMeeting implements ConnectionHost {
     }
     for (const message of call.waiting) unsent(message);
     for (const peer of call.peers) peer.missed();
+  }
+
+  /** Ends a call that the network has failed, unlike one that the node has refused. */
+  private failed(call: Call, reason: string): void {
+    this.missed(call, reason);
+    this.seekDetours(call);
+  }
+
+  private seekDetours({ peers }: Call): void {
+    for (const peer of peers) if (!peer.isUp && !this.life.isOver) this.host.seekDetour(peer);
   }
 
   private reached(call: Call, peer: BusPeer): void {
@@ -377,7 +411,11 @@ export class BusMeeting implements ConnectionHost {
     }
     this.endHandshake(connection);
     const call = this.callOf.get(connection);
-    if (call !== undefined) this.missed(call, reason);
+    if (call !== undefined) this.failed(call, reason);
+  }
+
+  connectionTo(name: NodeName): BusConnection | undefined {
+    return this.host.peers.get(name)?.connection;
   }
 
   private endHandshake(connection: BusConnection): void {
@@ -407,6 +445,7 @@ export class BusMeeting implements ConnectionHost {
     }
     const nowMs = this.host.nowMs();
     for (const call of this.calls.values()) {
+      if (listeningMs - call.startedMs >= SLOW_CALL_MS) this.seekDetours(call);
       if (listeningMs - call.startedMs >= CALL_MS) this.missed(call, 'no answer');
       else this.dropOverdue(call, nowMs);
     }
@@ -445,6 +484,11 @@ function refusalOfDuplicate(held: Pick<HelloPeer, 'address' | 'instance'>, hello
     code: held.instance < hello.instance ? refusal.OLDER_LIFE : refusal.YOUNGER_LIFE,
     reason: `another process with the same identity is alive, at ${held.address.slice(0, MAX_TOLD_ADDRESS)}`,
   };
+}
+
+function discard(socket: Connection): ConnectionEvents {
+  socket.destroy();
+  return NO_EVENTS;
 }
 
 function unsent(message: AddressedMessage): void {

@@ -2,6 +2,7 @@
 
 import { utf8, textOf } from '../util/bytes.ts';
 import { busMethod } from './bus-method.ts';
+import { priority } from './frame.ts';
 import { method, notice, type AnyMethod } from './rpc.ts';
 import { wire } from '../util/wire.ts';
 
@@ -53,5 +54,44 @@ export const TAKES_DIRECT = method({
   answer: wire.nothing,
 });
 
+/** OPEN is the first DATA of a tunnel. A PROBE belongs to no tunnel, and its answer is a u64 (bus-relay.ts). */
+export const relayedStep = { PROBE: 1, OPEN: 2, DATA: 3, CLOSE: 4 } as const;
+
+export interface Relayed {
+  /** In RELAY the node that the request is for, and in RELAYED the node that it is from. */
+  readonly node: string;
+  readonly step: number;
+  readonly tunnel: number;
+  /** The number of bytes that were sent before. */
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
+export const RELAY = method({
+  name: 'RELAY',
+  number: busMethod.RELAY,
+  since: 'next',
+  needs: 'detours',
+  route: 'member → a third member',
+  purpose: 'pass bytes on to a member that cannot be reached directly',
+  priority: priority.CONTROL,
+  request: wire.struct<Relayed>({
+    node: wire.text,
+    step: wire.u8,
+    tunnel: wire.u64,
+    position: wire.u64,
+    bytes: wire.rest,
+  }),
+  answer: wire.rest,
+});
+
+export const RELAYED: typeof RELAY = {
+  ...RELAY,
+  name: 'RELAYED',
+  number: busMethod.RELAYED,
+  route: 'relay → member',
+  purpose: 'deliver the bytes of a RELAY',
+};
+
 /** The bus handles these itself, so no module serves them. */
-export const BUS_METHODS: readonly AnyMethod[] = [PING, HEARTBEAT, CLUSTER, IDLE];
+export const BUS_METHODS: readonly AnyMethod[] = [PING, HEARTBEAT, CLUSTER, IDLE, RELAY, RELAYED];

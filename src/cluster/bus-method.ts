@@ -10,6 +10,8 @@ export const busMethod = {
   /** Apart from the bus's own methods, only this one may cross clusters. */
   JOIN: 4,
   CLUSTER: 5,
+  RELAY: 13,
+  RELAYED: 14,
   /** The requests of one tick travel as a batch, as do those of FORWARD. */
   REPLICA: 16,
   FORWARD: 17,

@@ -89,6 +89,9 @@ export interface PeerHost {
   atTickEnd(run: () => void): void;
   arrived(peer: BusPeer, inbound: Inbound | undefined, message: Message): void;
   healthChanged(peer: BusPeer): void;
+  seekDetour(peer: BusPeer): void;
+  /** Called when the peer's connection has changed its carrier. */
+  moved(peer: BusPeer): void;
   /** Whether every key has a majority of healthy replicas that keep up, even without this peer. */
   canSpare(peer: BusPeer): boolean;
 }
@@ -163,6 +166,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
   private heardMs = 0;
   /** When something was last read from the connection, on the monotonic clock. */
   private readMs = 0;
+  private movedMs = 0;
   /** When a pause was noticed, after which arriving messages may be stale. Undefined once they are fresh again. */
   private delayedMs: number | undefined = undefined;
   private sentMs = 0;
@@ -221,6 +225,16 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
 
   get isUp(): boolean {
     return this.connection !== undefined;
+  }
+
+  /** The node through which the connection leads, if it is not direct. */
+  get relay(): NodeName | undefined {
+    return this.connection?.stream.carrier.relay;
+  }
+
+  /** How long nothing has been read from the connection, on the monotonic clock. */
+  get silentMs(): number {
+    return this.host.clockMs() - Math.max(this.readMs, this.movedMs);
   }
 
   /** Whether something arrived on its connection recently. */
@@ -585,6 +599,17 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     if (message.type === messageType.REQUEST || message.type === messageType.BATCH) this.updateOutput();
   }
 
+  moved(): void {
+    this.movedMs = this.host.clockMs();
+    this.timing.pardon(this.movedMs);
+    this.host.moved(this);
+    this.beat();
+  }
+
+  seekDetour(): void {
+    this.host.seekDetour(this);
+  }
+
   drained(): void {
     this.host.tick();
     this.core.drained(this.host.nowMs);
@@ -606,11 +631,13 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
       return;
     }
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
+    if (silentMs >= PROMPT_MS) this.seekDetour();
     if (silentMs >= UNHEALTHY_MS) this.updateHealth();
     this.identifyRelease();
     if (this.backlog.round(nowMs)) this.probeBacklog();
     const isRttDue = nowMs - this.pingedMs >= RTT_MS && (isWatched || this.framesSincePing >= RTT_FRAMES);
-    if (isRttDue || (silentMs >= PROMPT_MS && nowMs - this.pingedMs >= HEARTBEAT_MS)) this.ping();
+    const wantsAnswer = silentMs >= PROMPT_MS || connection.wantsConfirmation;
+    if (isRttDue || (wantsAnswer && nowMs - this.pingedMs >= HEARTBEAT_MS)) this.ping();
     else if (isWatched && nowMs - this.sentMs >= HEARTBEAT_MS) this.beat();
     if (this.linger.isOver(nowMs) && this.host.identity < this.name && !this.isOffering && this.isIdle) {
       this.sayIdle(idleStep.OFFER);
@@ -700,6 +727,9 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     this.host.counters.messagesOut++;
     this.linger.use(out.priority);
     this.host.writer.add(out, timeLeftMs);
+    if (out.token !== undefined) this.connection?.asks(out.requestId);
+    // Without heartbeats, only a ping shows that a client's notice is held up by a cut link.
+    else if (out.type === messageType.NOTICE && out.priority === priority.CLIENT) this.framesSincePing = RTT_FRAMES;
     if (out.token === undefined || out.priority === priority.CONTROL || !this.host.hasSpareReplica()) return;
     this.timing.asked(out.requestId, this.host.nowMs);
     this.host.delays.watch();

@@ -7,6 +7,7 @@
  * ```
  * bus ─┬─ bus-meeting ─ bus-link ─ hello      connecting, the handshake, and which of two connections stays
  *      ├─ bus-contacts                        the members, and which of them need a permanent connection
+ *      ├─ bus-detours ─ bus-relay             the way through a third node, if a link is cut
  *      ├─ peer-delays ─ peer-timing           which peers are late, and how long to wait for each
  *      └─ bus-peer ─ bus-core                 the outcomes of requests, and the health of the peer
  * ```
@@ -26,6 +27,7 @@ import { type ArrivedBatch, type Asker, type Bundle, CALLBACK, type Ended } from
 import { UNSENT, type Inbound, type Outgoing } from './bus-core.ts';
 import { type Contact, Contacts, type Rumour } from './bus-contacts.ts';
 import { BusCounters } from './bus-counters.ts';
+import { Detours } from './bus-detours.ts';
 import type { BusConnection } from './bus-connection.ts';
 import {
   type Admission,
@@ -131,6 +133,7 @@ export class Bus {
   /** Called with the topology epoch of each notice. */
   readonly onEpoch = new Emitter<[from: NodeName, epoch: number]>();
   readonly delays: PeerDelays;
+  readonly detours: Detours;
   private readonly options: BusOptions;
   private readonly counters = new BusCounters();
   private readonly writer = new FrameWriter();
@@ -180,6 +183,8 @@ export class Bus {
     this.shared = this.newShared();
     this.tls = options.tls === undefined ? {} : { tls: options.tls };
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
+    const isMember = (name: NodeName): boolean => this.contacts.all.has(name);
+    this.detours = new Detours({ env, bus: this, meeting: this.meeting, peers: this.peers, isMember });
     // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
     this.life.own(env.jobs.every({ name: 'heartbeat', intervalMs: ROUND_MS }, () => env.timers.atTickEnd(judge)));
@@ -400,6 +405,7 @@ export class Bus {
       peers: names.length,
       peers_connected: peers.filter((peer) => peer.isUp).length,
       peers_healthy: names.filter((name) => this.isHealthy(name)).length,
+      peers_relayed: peers.filter((peer) => peer.relay !== undefined).length,
       nodes_late: this.delays.lateNodes,
       late_alarms: this.delays.alarms,
       requests_in_flight: peers.reduce((sum, peer) => sum + peer.inFlight, 0),
@@ -554,6 +560,8 @@ export class Bus {
       wakes: (atMs) => this.wakeAt(atMs),
       atTickEnd: (run) => this.options.env.timers.atTickEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
+      seekDetour: (peer) => this.detours.seek(peer),
+      moved: (peer) => this.detours.moved(peer),
       canSpare: (peer) => this.canSpare(peer),
       healthChanged: (peer) => this.healthChanged(peer.name, peer.isHealthy),
     };
@@ -568,6 +576,7 @@ export class Bus {
       features: () => this.options.features?.() ?? [],
       admission: (name, clusterId) => this.options.admission?.(name, clusterId) ?? 'guest',
       checkCredentials: (applicant) => this.options.checkCredentials?.(applicant),
+      seekDetour: (peer) => this.detours.seek(peer),
       foundLost: () => this.options.onLost?.(),
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,
@@ -610,6 +619,7 @@ export class Bus {
       address,
       role: connection.role,
     });
+    this.detours.moved(peer);
     return peer;
   }
 
@@ -685,6 +695,7 @@ export class Bus {
     this.updateCluster();
     this.meeting.round();
     for (const peer of this.peers.values()) {
+      if (peer.relay !== undefined) this.detours.round(peer);
       if (peer.isUp) peer.round(nowMs);
       else if (!peer.roundWithoutConnection(nowMs)) this.release(peer);
       else if (!peer.wasCalled && nowMs - peer.sinceMs >= CALL_GRACE_MS) peer.beat();

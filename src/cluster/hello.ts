@@ -20,7 +20,11 @@
  *              | u32 length | HELLO of the caller | u32 length | HELLO of the called)
  * REFUSAL (3)  u8 code | text reason, for an operator
  *              | if sent in place of a PROOF: 32 bytes, a PROOF that also covers u32 length | code and reason
+ * RESUME (4)   text identity | u64 turn | u64 bytes received | 32 bytes, a PROOF that also covers u32 length | 0 and these
  * ```
+ * RESUME takes the place of the first HELLO if the socket is to continue an existing connection (bus-stream.ts). Its
+ * proof covers the HELLOs of that connection, and its turn prevents replay.
+ *
  * A HELLO is valid if it has these fields and a non-empty identity. Trailing bytes belong to a later release; they are
  * ignored, but covered by the proofs. Both sides then use the highest version that both know.
  *
@@ -49,7 +53,7 @@ const MACHINE_TAG_BYTES = 16;
 /** Larger than any HELLO. It limits the memory that an unauthenticated connection can use. */
 export const MAX_HELLO_FRAME_BYTES = 4_096;
 
-export const helloStep = { HELLO: 1, PROOF: 2, REFUSAL: 3 } as const;
+export const helloStep = { HELLO: 1, PROOF: 2, REFUSAL: 3, RESUME: 4 } as const;
 
 export const refusal = {
   /** There is no version that both speak, or the refused node lacks a feature that the cluster uses. */
@@ -136,6 +140,17 @@ interface Hello extends HelloPeer {
   readonly machineTag: Uint8Array;
 }
 
+export interface ResumeOffer {
+  readonly turn: number;
+  readonly received: number;
+}
+
+/** A RESUME that has not been authenticated yet. */
+export interface Resume extends ResumeOffer {
+  readonly identity: NodeName;
+  readonly proof: Uint8Array;
+}
+
 export type HandshakeRole = 'caller' | 'called';
 
 /** One side of a handshake. It takes messages, and returns what to send and the result. */
@@ -191,6 +206,24 @@ export class Handshake {
     throw new DamagedError('unexpected handshake message');
   }
 
+  /** Requires: the handshake has succeeded. */
+  resume(offer: ResumeOffer): HelloMessage {
+    const covered = encodeResume(this.self.identity, offer);
+    return {
+      method: helloStep.RESUME,
+      payload: Buffer.concat([covered.subarray(1), this.proofOf(this.role, covered)]),
+    };
+  }
+
+  /** Whether the other side of this handshake has sent the RESUME. */
+  isAuthentic(resume: Resume): boolean {
+    return timingSafeEqual(resume.proof, this.proofOf(this.othersRole, encodeResume(resume.identity, resume)));
+  }
+
+  private get othersRole(): HandshakeRole {
+    return this.role === 'caller' ? 'called' : 'caller';
+  }
+
   private takeHello(payload: Uint8Array): HandshakeStep {
     this.others = copyOf(payload);
     const hello = decodeHello(this.others);
@@ -221,7 +254,7 @@ export class Handshake {
   }
 
   private takeProof(payload: Uint8Array, peer: HelloPeer): HandshakeStep {
-    const expected = this.proofOf(this.role === 'caller' ? 'called' : 'caller');
+    const expected = this.proofOf(this.othersRole);
     if (payload.length !== PROOF_BYTES || !timingSafeEqual(payload, expected)) {
       return refuse({ code: refusal.SECRET, reason: 'the two nodes have different cluster secrets' });
     }
@@ -236,7 +269,7 @@ export class Handshake {
     const isProven =
       proof.length === PROOF_BYTES &&
       this.others !== undefined &&
-      timingSafeEqual(proof, this.proofOf(this.role === 'caller' ? 'called' : 'caller', encodeRefusal(refused)));
+      timingSafeEqual(proof, this.proofOf(this.othersRole, encodeRefusal(refused)));
     return { ...refused, byPeer: true, isProven };
   }
 
@@ -244,11 +277,11 @@ export class Handshake {
     return { method: helloStep.PROOF, payload: this.proofOf(this.role) };
   }
 
-  private proofOf(role: HandshakeRole, refused?: Uint8Array): Uint8Array {
+  private proofOf(role: HandshakeRole, covered?: Uint8Array): Uint8Array {
     const others = this.others ?? this.own;
     const [caller, called] = this.role === 'caller' ? [this.own, others] : [others, this.own];
     const said = new ByteWriter().text(`kvorum ${role}`).block(caller).block(called);
-    if (refused !== undefined) said.block(refused);
+    if (covered !== undefined) said.block(covered);
     return createHmac('sha256', this.machineSecret ?? this.self.secret)
       .update(said.written())
       .digest();
@@ -310,6 +343,17 @@ function decodeHello(payload: Uint8Array): Hello {
     machineTag: reader.raw(Math.min(reader.left, MACHINE_TAG_BYTES)),
     ...(capabilities && { capabilities }),
   };
+}
+
+/** No refusal has the code 0, so the proof of one is never that of a RESUME. */
+function encodeResume(identity: NodeName, { turn, received }: ResumeOffer): Uint8Array {
+  return new ByteWriter().u8(0).text(identity).u64(turn).u64(received).finish();
+}
+
+/** Throws `DamagedError`. */
+export function decodeResume(payload: Uint8Array): Resume {
+  const reader = new ByteReader(payload);
+  return { identity: reader.text(), turn: reader.u64(), received: reader.u64(), proof: reader.raw(PROOF_BYTES) };
 }
 
 function encodeRefusal(refused: Refusal): Uint8Array {

@@ -54,6 +54,8 @@ export interface TimedPeer {
   pingTimed(): void;
   /** Sends a heartbeat, which tells the peer what this node thinks of it and of its own log. */
   beat(): void;
+  /** Finds out whether it is only the link that has failed (bus-detours.ts). */
+  seekDetour(): void;
 }
 
 export interface PeerDelaysOptions {
@@ -163,6 +165,7 @@ export class PeerDelays {
       timing.age(listenedMs, nowMs, this.strainMs);
       const isSlow = timing.isAccused || timing.news.isLogLagging;
       if (timing.needsPing || (isSlow && nowMs - timing.sinceMs >= LATE_PING_MS)) peer.pingTimed();
+      if (timing.isSuspect) peer.seekDetour();
       if (timing.isSuspect && !timing.isAccused) this.compare(peer, nowMs);
       isAwaiting ||= !timing.isIdle;
       isAnyAccused ||= isSlow || timing.news.findsUsLate;

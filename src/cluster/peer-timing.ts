@@ -143,6 +143,14 @@ export class PeerTiming {
     this.nextId = 0;
   }
 
+  /** Forgets the delays of a carrier that the connection has left, and what the peer has concluded from them. */
+  pardon(nowMs: number): void {
+    this.probation.isRunning = false;
+    this.alarmMs = Number.NEGATIVE_INFINITY;
+    this.news = { ...this.news, findsUsLate: false };
+    if (this.phase !== 'idle') this.begin(this.phase, nowMs);
+  }
+
   /** Lets time pass, of which this node has listened for `listenedMs`. Its own ticks have lately taken `strainMs`. */
   age(listenedMs: number, nowMs: number, strainMs = 0): void {
     this.strainMs = strainMs;

@@ -92,6 +92,10 @@ const FIRST_RELEASE = {
   'moving-leases': 'c29f7863',
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
   hedging: 'c29f7863',
+  /** Answers RELAY and RELAYED, and lets a connection move to another carrier: cluster/bus-detours.ts. */
+  detours: 'next',
+  /** Answers DELTAS: repl/replica/delta-source.ts. */
+  corrections: 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

@@ -22,7 +22,15 @@ function fiveNodes() {
   });
   for (const name of ['a', 'b', 'c', 'd']) {
     const beat = (): void => void told.set(name, delays.newsFor(peer).findsUsLate);
-    const peer: TimedPeer = { name, timing: new PeerTiming(), isUp: true, isHealthy: true, pingTimed: () => {}, beat };
+    const peer: TimedPeer = {
+      name,
+      timing: new PeerTiming(),
+      isUp: true,
+      isHealthy: true,
+      pingTimed: () => {},
+      seekDetour: () => {},
+      beat,
+    };
     peers.set(name, peer);
   }
   const timingOf = (name: string): PeerTiming => must(peers.get(name), 'a peer').timing;

@@ -148,6 +148,7 @@ const FIELDS: Readonly<Record<string, Described>> = {
   block_cache_misses: { name: 'block_cache_misses_total', type: 'counter', help: 'SSTable blocks read from disk' },
   cluster_slots_moving: { type: 'gauge', help: 'slots that have yet to move between nodes' },
   cluster_rebalance_paused: { type: 'gauge', help: '1 while an operator has paused rebalancing' },
+  cluster_peers_relayed: { type: 'gauge', help: 'nodes that this node reaches only through a third one' },
   cluster_slots_short_of_replicas: {
     type: 'gauge',
     help: 'slots with fewer reachable replicas than the replication factor',

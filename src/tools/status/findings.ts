@@ -9,6 +9,7 @@ import { HOT_PER_SECOND } from '../../config/hot-keys.ts';
 import { counted } from '../tool.ts';
 import { ofAccess } from './access.ts';
 import { ofArchive } from './archive.ts';
+import { ofDetours } from './detours.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
@@ -61,6 +62,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofLinks(facts),
     ...ofAccess(nodes),
     ...ofBusExposure(nodes),
+    ...ofDetours(nodes),
     ...ofMachines(nodes, asked),
     ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
     ...ofNotServing(facts),

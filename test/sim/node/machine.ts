@@ -17,6 +17,7 @@ import { noFaults, SimDisk, type DiskFaults, type DiskImage } from '../disk.ts';
 import type { EventLoop, Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { SimThreads } from '../threads.ts';
+import { clusterOf } from './inside.ts';
 import { MachineClock } from './machine-clock.ts';
 import type { Host, SimNetwork } from './network.ts';
 import { ColdCache } from './cold-cache.ts';
@@ -73,6 +74,8 @@ export class Machine {
   missChance = 0;
   /** Whether the node writes blob files however little data it has. It counts from the next start. */
   usesBlobFiles = false;
+  /** Whether its connections go round a cut link. A scenario that needs a node to miss messages turns that off. */
+  takesDetours = true;
   misses = 0;
   /** The sorted runs that earlier lives have ingested. */
   private ingestedBefore = 0;
@@ -151,6 +154,7 @@ export class Machine {
         if (!life.alive) return;
         this.node = node;
         this.shrinkTails(node);
+        this.controlDetours(node);
         this.ingestedBefore = this.ingestedRuns;
         this.engine = node.storage.engine;
         if (this.missChance > 0) this.chill(node, life);
@@ -164,6 +168,15 @@ export class Machine {
         this.failed(life, `cannot start: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
       },
     );
+  }
+
+  private controlDetours(node: Node): void {
+    const detours = clusterOf(node)?.bus.detours;
+    if (detours === undefined) return;
+    const seek = detours.seek.bind(detours);
+    detours.seek = (peer) => {
+      if (this.takesDetours) seek(peer);
+    };
   }
 
   /** Makes the few documents of a run go through many flushes and merges of segments. */

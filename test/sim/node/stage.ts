@@ -38,6 +38,8 @@ export class Stage extends SimCluster {
     appendfsync?: string;
     copyThreshold?: number;
     isDirect?: boolean;
+    /** The default is false, because most scenarios cut or slow down a link in order to hold its messages back. */
+    takesDetours?: boolean;
     hasSmallPieces?: boolean;
     later?: number;
     replicas?: number;
@@ -59,7 +61,13 @@ export class Stage extends SimCluster {
       const args = argumentsOf({ ...setting, centres, index, seeds: [machineName((index + 1) % nodes)] });
       pushAll(args, options.flags ?? []);
       const name = machineName(index);
-      stage.addMachine({ name, args, image: formation?.images[index], modules: options.modules?.(index) });
+      const machine = stage.addMachine({
+        name,
+        args,
+        image: formation?.images[index],
+        modules: options.modules?.(index),
+      });
+      machine.takesDetours = options.takesDetours ?? false;
     }
     const first = stage.machines.slice(0, nodes);
     for (const machine of first) machine.start();
