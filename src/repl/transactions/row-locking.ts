@@ -208,6 +208,8 @@ export class LockedRows {
 }
 
 export class RowLocking {
+  /** The locks that a request with an unknown outcome may still set, even after their removal. */
+  readonly strays = new WeakSet<RowLock>();
   private readonly deps: LockingDeps;
   private readonly resolveLock: (row: RowName, lock: RowLock, deadlineMs: number) => Promise<Resolution>;
   /** When each row was last found locked, and how many transactions have waited for it since. */
@@ -258,7 +260,7 @@ export class RowLocking {
    */
   async lockMore(rows: readonly RowName[], wanted: Wanted, locked: LockedRows): Promise<boolean> {
     const outcomes = await onAll(this.deps, rows, (row) =>
-      this.deps.change(row, this.lockOp(row, wanted.lock, NO_MARKS, false), wanted.deadlineMs),
+      this.request(row, this.lockOp(row, wanted.lock, NO_MARKS, false), wanted),
     );
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.kind !== 'done' || outcome.reply.kind !== 'locked') return false;
@@ -279,7 +281,7 @@ export class RowLocking {
       return 'too-large';
     }
     const op = { kind: 'lock', lock, marks: NO_MARKS, waits: false, whole: !mayComeYet } as const;
-    const outcome = await this.deps.change(row, op, deadlineMs);
+    const outcome = await this.request(row, op, wanted);
     if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
     if (outcome.reply.kind !== 'locked') return 'aborted';
     // The elements were requested, but the collection is too large to be sent. If this node is a replica, `aborted`
@@ -307,7 +309,7 @@ export class RowLocking {
     const { lock, marks, deadlineMs } = wanted;
     const last = batch.length - 1;
     const outcomes = await onAll(this.deps, batch, (row, i) =>
-      this.deps.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, waits && i === last), deadlineMs),
+      this.request(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, waits && i === last), wanted),
     );
     let busyAt = -1;
     let busyWith: RowLock | undefined;
@@ -376,7 +378,7 @@ export class RowLocking {
         // Past the lock's deadline, other nodes may have aborted this transaction.
         if (deps.wallMs() >= lock.deadlineMs) return 'aborted';
       }
-      const outcome = await deps.change(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), deadlineMs);
+      const outcome = await this.request(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), wanted);
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
       const { reply } = outcome;
       if (reply.kind === 'stale') return 'stale';
@@ -387,6 +389,12 @@ export class RowLocking {
       assert(reply.kind === 'busy', 'unexpected answer to a lock request');
       holder = reply.lock;
     }
+  }
+
+  private async request(row: RowName, op: RowOp, { lock, deadlineMs }: Wanted): Promise<ChangeOutcome<RowOpResult>> {
+    const outcome = await this.deps.change(row, op, deadlineMs);
+    if (outcome.kind === 'uncertain') this.strays.add(lock);
+    return outcome;
   }
 
   private lockOp(row: RowName, lock: RowLock, marks: readonly RowMark[], waits: boolean): RowOp {

@@ -580,6 +580,8 @@ export class Transactions {
   private async unlock(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
     const { deps } = this;
     const deadlineMs = deps.nowMs() + BACKGROUND_MS;
+    // Without a decision in the record, a lock that arrives late would hold its row until it expires.
+    if (this.locking.strays.has(lock)) void this.abortIfUndecided(lock, deadlineMs);
     await onAll(deps, names, async (row) => {
       // A removal that another proposer has overtaken would leave the lock, and its waiters, until it expires.
       const remove = (): Promise<ChangeOutcome<RowOpResult>> =>
