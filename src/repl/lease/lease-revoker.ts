@@ -4,6 +4,7 @@
  */
 
 import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
+import { downOf, tallyOf } from '../register/quorum.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { decodeJournal, encodeJournal, isRevocation, nextRevocationState } from '../replica/journal-state.ts';
 import { compareVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
@@ -73,6 +74,9 @@ export class LeaseRevoker {
     const before = pauses.get(home);
     const isPaused = before !== undefined && deps.nowMs() < before.untilMs && compareVersions(id, before.upTo) <= 0;
     if (this.closing.has(home) || deps.isOwn(home) || isPaused) return;
+    // A node that is cut off finds every holder gone. Its attempt could only end a sound lease once it is back.
+    const tally = tallyOf(deps.view.replicas(home));
+    if (tally.isHopeless(downOf(deps.view, tally))) return;
     this.closing.add(home);
     deps.revoking(home, id);
     void this.closeJournal(home, id).then(({ wasOpen, upTo }) => {
