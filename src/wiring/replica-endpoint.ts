@@ -4,6 +4,7 @@ import { defineClusterModule } from '../kernel/module.ts';
 import { REPLICA } from '../repl/register/replica-codec.ts';
 import { CountSums } from '../repl/replica/count-sums.ts';
 import { CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, serveClientLists } from '../repl/replica/client-lists.ts';
+import { DELTAS } from '../repl/replica/delta-source.ts';
 import { COPY } from '../repl/replica/copy-source.ts';
 import { MOVE } from '../repl/replica/move-message.ts';
 import { RECALL, RECALL_HELD } from '../repl/replica/recall-message.ts';
@@ -15,7 +16,7 @@ import { replicaModule } from './replica.ts';
 export const replicaEndpointModule = defineClusterModule({
   name: 'replica-endpoint',
   needs: { replica: replicaModule, eventual: eventualModule },
-  methods: [REPLICA, MOVE, LIST, COUNT, CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, RECALL, RECALL_HELD, COPY],
+  methods: [REPLICA, MOVE, LIST, COUNT, CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, RECALL, RECALL_HELD, COPY, DELTAS],
   create({ env, engine, state, peers, bus, keeper }, needs) {
     const { replica, trees } = needs.replica;
     const endpoint = new ReplicaEndpoint({

@@ -1,12 +1,12 @@
 /** This node's copies of rows (repl/replica/), with their Merkle trees and the large values that arrive in parts. */
 
-import { distinctReplicas } from '../cluster/replicas.ts';
 import { defineClusterModule } from '../kernel/module.ts';
 import { slotOfRow, type RowName } from '../keyspace/rows/row-name.ts';
 import { isLockedState, lockOfState } from '../keyspace/state/row-state.ts';
 import { type Version, equalVersions } from '../keyspace/versions/version.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { PHASE_TIMEOUT_MS } from '../repl/register/register-limits.ts';
+import { sourcesOf } from '../repl/replica/delta-fetches.ts';
 import { HashTrees } from '../repl/replica/hash-trees.ts';
 import { Replica } from '../repl/replica/replica.ts';
 import { RowCopies } from '../repl/replica/row-copies.ts';
@@ -45,7 +45,7 @@ export const replicaModule = defineClusterModule({
       store: engine,
       memory: keyspace.cells,
       limit: () => config.get('cluster-copy-threshold'),
-      sources: (row) => distinctReplicas(keeper.replicas(slotOfRow(row))).filter((id) => id !== keeper.self),
+      sources: (row) => sourcesOf(keeper, slotOfRow(row)),
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (ahead) => keyspace.endCellsAhead(ahead),
       settle: (row) => coordinator().repairByNoOpWrite(row),

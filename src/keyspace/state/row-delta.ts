@@ -120,6 +120,12 @@ export function readDelta(value: Uint8Array, end: number): Delta {
   return { staged, dropped };
 }
 
+/** Like `readDelta`, for a whole encoded state. */
+export function changesOf(state: Uint8Array): Delta {
+  const { value } = decodeRowState(state);
+  return readDelta(value, readCollectionHead(value).end);
+}
+
 /** Returns the number of elements in the base of a delta whose changes begin at value[end]. */
 export function countBefore(value: Uint8Array, count: number, end: number): number {
   return end === value.length ? count : readU32(value, end);

@@ -140,7 +140,17 @@ export interface CoordinatorOptions {
    */
   readonly copies?: Pick<
     RowCopies,
-    'counts' | 'lacking' | 'isCopied' | 'isFarBehind' | 'lacksSpace' | 'isFilling' | 'at' | 'missed' | 'want'
+    | 'counts'
+    | 'lacking'
+    | 'isCopied'
+    | 'isFarBehind'
+    | 'lacksSpace'
+    | 'isFilling'
+    | 'at'
+    | 'catchUp'
+    | 'awaitDeltas'
+    | 'missed'
+    | 'want'
   >;
   /** Whether the member's current process is known to support the fast path. By default no member is. */
   readonly takesDirect?: (member: MemberId) => boolean;

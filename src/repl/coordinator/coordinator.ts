@@ -77,8 +77,8 @@ const STALL_MS = 250;
 const TAKE_OVER_MS = 100;
 
 /**
- * The delay before a write is passed to another replica because this node has not yet copied the elements of the large
- * collection that it modifies. That replica may lack them too and send the write straight back, so the delay prevents a
+ * The delay before a write is passed to another replica, because that one coordinates the row or has the elements of its
+ * large collection. That replica may send the write straight back, so the delay prevents a
  * tight loop.
  */
 const PASS_ON_MS = 10;
@@ -221,6 +221,7 @@ export class Coordinator {
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),
         maxBatchOn,
+        mayPassOn: (row, tasks) => this.runner.mayPassOn(row, tasks),
         run: (row, changes, value, ballot, version) =>
           this.runner.run(row, changes, this.runner.ownCopyOf(row, value, version), ballot),
       },

@@ -33,7 +33,7 @@ const COPIER_POLL_MS = 10;
 const MAX_PACKED_BYTES = 64 * 1024;
 
 type Request = AcceptRequest<Uint8Array>;
-type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'elsewhere';
+type Ran = ReturnType<typeof runTasks> | 'later' | 'moved' | 'behind' | 'elsewhere';
 
 export interface HandlerRunnerOptions {
   readonly self: () => MemberId;
@@ -43,7 +43,7 @@ export interface HandlerRunnerOptions {
   readonly asks: ReplicaAsks;
   readonly missed: MissedWrites;
   readonly edges: CoordinatorOptions['edges'];
-  readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isNeeded'>;
+  readonly core: () => Pick<RegisterCore<Uint8Array, RowTask, undefined>, 'mayStillAsk' | 'isUnderWay' | 'isOpen'>;
   /**
    * Whether another replica could act as the slot's coordinator in place of this node. This node needs one when it has
    * not yet copied the elements of a large collection in the slot.
@@ -89,6 +89,10 @@ export class HandlerRunner {
     return held !== undefined && isDelta(held.value) && equalVersions(held.version, version) ? held.value : state;
   }
 
+  mayPassOn(row: RowName, tasks: readonly RowTask[]): boolean {
+    return tasks.every(canBePassedOn) && this.options.hasStandIn(slotOfRow(row));
+  }
+
   /** Runs the writes on the row's state `value`. The caller proposes the resulting state to the replicas. */
   run(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
     const ran = this.runOnCopy(row, tasks, value, modified);
@@ -102,22 +106,30 @@ export class HandlerRunner {
    * copy instead, which must have the delta's base version. `RegisterDeps.run` explains the string results.
    */
   private runOnCopy(row: RowName, tasks: readonly RowTask[], value: Uint8Array | undefined, modified: Version): Ran {
-    const { replica, copies, hasStandIn } = this.options;
+    const { replica, copies } = this.options;
     const whole = this.wholeOf(row);
     try {
       if (!isDelta(value)) return runTasks(tasks, value, modified, whole);
       const base = baseOf(value);
       const held = replica.held(row);
       if (held !== undefined && equalVersions(held.version, base)) return runTasks(tasks, held.value, modified, whole);
+      const isOlder = copies !== undefined && held !== undefined && compareVersions(held.version, base) < 0;
+      const have = isOlder && isDelta(held.value) && !copies.lacksSpace ? held.version : ZERO_VERSION;
+      const isBehind = copies?.catchUp(row, have, base) !== undefined;
+      // Even a write that needs no elements waits for the deltas, because the only replica with its base may fail.
+      if (isOlder && have !== ZERO_VERSION && !isBehind) {
+        copies.missed(row, have, value);
+        if (copies.awaitDeltas(row, () => this.options.loaded(row))) return 'later';
+      }
       if (tasks.every(needsNoElements)) return runTasks(tasks, value, modified, noElements);
+      if (isBehind) return 'behind';
       const copied = copies?.at(row, base);
       if (copied !== undefined) return runTasks(tasks, copied.state, modified, whole);
-      const mayPassOn = (): boolean => hasStandIn(slotOfRow(row)) && tasks.every(canBePassedOn);
       // This node has no copy of the row, perhaps because the slot has moved to other replicas.
-      if (held === undefined && mayPassOn()) return 'elsewhere';
-      if (held === undefined || compareVersions(held.version, base) > 0 || copies === undefined) return 'moved';
-      copies.missed(row, isDelta(held.value) ? held.version : ZERO_VERSION, value);
-      if (mayPassOn()) return 'elsewhere';
+      if (held === undefined && this.mayPassOn(row, tasks)) return 'elsewhere';
+      if (!isOlder) return 'moved';
+      copies.missed(row, have, value);
+      if (this.mayPassOn(row, tasks)) return 'elsewhere';
       copies.want(row, base, () => this.options.loaded(row));
       return 'later';
     } catch (thrown) {
@@ -158,11 +170,11 @@ export class HandlerRunner {
 
   /**
    * Resends the ACCEPT at intervals to a replica that is still copying a large collection, for as long as the attempt
-   * cannot reach a majority without that replica's vote.
+   * lacks a majority. The replicas that have not answered yet may be late, or further behind.
    */
   private askCopier(attempt: number, to: MemberId, request: Request): void {
     const core = this.options.core();
-    if (!core.isNeeded(attempt, to) || !core.mayStillAsk(attempt)) {
+    if (!core.isOpen(attempt) || !core.mayStillAsk(attempt)) {
       this.options.answered(attempt, to, request, UNSENT);
       return;
     }

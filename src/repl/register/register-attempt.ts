@@ -249,6 +249,21 @@ export function wantsAll<V, C, R>(
   return !tally.isAll(yes | refused | unable);
 }
 
+/** One failed attempt usually means only that the ballot was too low. */
+const FAILURES_BEFORE_YIELDING = 2;
+
+/**
+ * Whether the row's writes should go to its coordinator instead of being tried again. They may have begun here while this
+ * node was cut off, or during a change of the coordinator, and two proposers would keep outbidding each other.
+ */
+export function shouldYield<V, C, R>(
+  { row, tries, outbid, doubt, waiting }: RowWork<V, C, R>,
+  { mayPassOn }: Pick<RegisterDeps<V, C, R>, 'mayPassOn'>,
+): boolean {
+  if (tries + outbid < FAILURES_BEFORE_YIELDING || doubt !== undefined) return false;
+  return mayPassOn?.(row, changesOf([], waiting)) === true;
+}
+
 /** After this many refused attempts, a write waits for late replicas too, because it may not succeed without them. */
 const MAX_HASTY_TRIES = 8;
 

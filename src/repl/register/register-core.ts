@@ -47,6 +47,7 @@ import {
   isDecisive,
   leftOutOf,
   requeueNoOps,
+  shouldYield,
   wantsAll,
 } from './register-attempt.ts';
 import {
@@ -168,13 +169,10 @@ export class RegisterCore<V, C, R> {
     return work?.attempt !== undefined && this.mayAccept(work, work.attempt);
   }
 
-  /** Whether the attempt can still reach a majority, but only with the vote of the replica `replica`. */
-  isNeeded(attempt: number, replica: MemberId): boolean {
+  /** Whether the attempt has no majority yet, but can still reach one. */
+  isOpen(attempt: number): boolean {
     const under = this.attempts.workOf(attempt)?.attempt;
-    if (under === undefined) return false;
-    const { tally } = under;
-    const no = under.refused | under.unable;
-    return !tally.isHopeless(no) && tally.isHopeless(no | tally.bitOf(replica));
+    return under !== undefined && !under.tally.isHopeless(under.refused | under.unable);
   }
 
   /**
@@ -406,6 +404,11 @@ export class RegisterCore<V, C, R> {
       this.rows.delete(work.row);
       return;
     }
+    if (shouldYield(work, this.deps)) {
+      work.batch = work.waiting.splice(0);
+      this.passOn(work, nowMs);
+      return;
+    }
     const replicas = this.deps.replicas(slotOfRow(work.row));
     const local = this.deps.held(work.row);
     const cached = this.ballots.take(work.row, replicas, nowMs);
@@ -499,19 +502,21 @@ export class RegisterCore<V, C, R> {
     } else work.batch = work.waiting.splice(0, room);
     const changes = changesOf(again, work.batch);
     if (doubt?.isOut === true) doubt.replies = undefined;
-    const result = this.deps.run(work.row, changes, held.value, modified, held.version);
+    let result = this.deps.run(work.row, changes, held.value, modified, held.version);
     if (result === 'elsewhere' && doubt === undefined) {
       this.passOn(work, nowMs);
       return;
     }
-    if (result === 'later' || result === 'moved' || result === 'elsewhere') {
+    if (typeof result === 'string') {
       work.waiting = [...work.batch, ...work.waiting];
       work.batch = [];
+    } else assert(result.replies.length === changes.length, 'a proposal must have one reply for each write');
+    if (result === 'behind') result = { value: held.value, replies: NONE };
+    if (typeof result === 'string') {
       if (result === 'moved') this.backOff(work, nowMs);
       else this.load(work, { ballot, version: held.version, replicas, sinceMs }, nowMs);
       return;
     }
-    assert(result.replies.length === changes.length, 'a proposal must have one reply for each write');
     assert(compareVersions(next, ballot) > 0, 'the next ballot must be higher than the current one');
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, replicas, held, result, next);
     const request = { kind: 'accept', row: work.row, ballot, value: result.value, next } as const;
@@ -567,7 +572,9 @@ export class RegisterCore<V, C, R> {
     let first = 0;
     if (doubt !== undefined) {
       work.doubt = undefined;
-      this.replyDone(doubt.changes, doubt.replies ?? replies, 0, chosen);
+      // A proposal that only lets the local copy catch up has not run them again, but has ruled their first run out.
+      if (doubt.isOut && replies.length === 0) work.waiting = [...doubt.changes, ...work.waiting];
+      else this.replyDone(doubt.changes, doubt.replies ?? replies, 0, chosen);
       if (doubt.isOut) first = doubt.changes.length;
     }
     this.replyDone(batch, replies, first, chosen);

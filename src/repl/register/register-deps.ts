@@ -64,6 +64,8 @@ export interface RegisterDeps<V, C, R> {
   lateOf?(tally: Tally): number;
   /** Returns the unhealthy replicas, as a mask. The default is 0. */
   downOf?(tally: Tally): number;
+  /** Whether another node coordinates the row, and these writes can be sent there. The default is false. */
+  mayPassOn?(row: RowName, changes: readonly C[]): boolean;
   /** Returns the round trip to the farthest data centre. The default is 0. */
   remoteRttMs?(): number;
   /**
@@ -72,6 +74,7 @@ export interface RegisterDeps<V, C, R> {
    * this method may return:
    * - `later`: nothing ran because data must be loaded first; the event `loaded` follows.
    * - `moved`: `value` is a delta against a version that this node no longer stores.
+   * - `behind`: the local copy is older than `value`, but catches up when it accepts a proposal of that value.
    * - `elsewhere`: this node lacks the row's elements, and another replica can run all these writes.
    */
   run(
@@ -80,7 +83,7 @@ export interface RegisterDeps<V, C, R> {
     value: V | undefined,
     modified: Version,
     built: Version,
-  ): Result<V, R> | 'later' | 'moved' | 'elsewhere';
+  ): Result<V, R> | 'later' | 'moved' | 'behind' | 'elsewhere';
 }
 
 export interface Result<V, R> {

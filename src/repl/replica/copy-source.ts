@@ -4,7 +4,7 @@
  *
  * ```
  * open ─▶ this replica has the wanted version or a newer one, or an upload that stands in for it (uploads.ts)
- *           ─▶ if the peer has missed only a few deltas, it gets those (delta-log.ts)
+ *           ─▶ if the peer has missed only a few deltas, it gets those; releases without DELTAS rely on that
  *           ─▶ otherwise a cursor is opened on a snapshot of the elements
  * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
  *
@@ -38,7 +38,7 @@ import {
   writeVersion,
 } from '../../keyspace/versions/version.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
-import { type DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
+import { bytesOf, type DeltaLog, MAX_CHANGES, MAX_CHANGES_BYTES } from './delta-log.ts';
 import type { ReplicaRows } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
@@ -60,9 +60,6 @@ const MAX_OPEN_COPIES = 16;
  * The cursor over a collection that is being copied is closed if the peer asks for no further part within this time.
  */
 const IDLE_MS = 10_000;
-
-/** If the deltas that a peer has missed total more bytes than this, the peer is sent the whole collection instead. */
-const MAX_CHANGES_BYTES = 1024 * 1024;
 
 const OPEN = 1;
 const NEXT = 2;
@@ -189,10 +186,6 @@ interface OpenCopy {
   /** The number of the next part to send. */
   part: number;
   idle: Timer;
-}
-
-function bytesOf(changes: readonly KeptDelta[]): number {
-  return changes.reduce((sum, { state }) => sum + state.length, 0);
 }
 
 export class CopySource {

@@ -33,6 +33,9 @@ import {
   writeVersion,
   ZERO_VERSION,
 } from '../../keyspace/versions/version.ts';
+import type { Changes } from '../../keyspace/cells/cell-memory.ts';
+import type { StagedElement } from '../../keyspace/cells/elements.ts';
+import { changesOf } from '../../keyspace/state/row-delta.ts';
 import { localKey } from '../../keyspace/rows/row-key.ts';
 import { baseOf, isDelta } from '../../keyspace/state/row-state.ts';
 
@@ -45,6 +48,9 @@ const DEFAULT_MAX_BYTES = 64 * 1024 * 1024;
  * collection instead.
  */
 export const MAX_CHANGES = 5_000;
+
+/** The most bytes of deltas in one answer to a replica that is behind. */
+export const MAX_CHANGES_BYTES = 4 * 1024 * 1024;
 
 /** The estimated memory of a logged delta in addition to its bytes. */
 const DELTA_OVERHEAD = 200;
@@ -68,10 +74,25 @@ export interface KeptDelta {
   readonly state: Uint8Array;
 }
 
+/** The deltas from `fork` to `to`, followed by the corrections, turn the version `from` into `to` (delta-source.ts). */
+export interface Rewind {
+  readonly from: Version;
+  readonly fork: Version;
+  readonly to: Version;
+  readonly corrections: readonly StagedElement[];
+}
+
+export interface CatchUp {
+  readonly changes: readonly Changes[];
+  /** Whether they undo something. They then do not tell which elements have existed before, as the caches require. */
+  readonly isRewound: boolean;
+}
+
 interface RowDeltas {
   /** The deltas by version, in order of arrival. */
   readonly deltas: Map<string, KeptDelta & { readonly period: number }>;
   newestBase: Version;
+  rewind: Rewind | undefined;
   bytes: number;
 }
 
@@ -146,7 +167,7 @@ export class DeltaLog {
     let kept = this.rows.get(row);
     const name = versionText(version);
     if (kept?.deltas.has(name) === true) return;
-    if (kept === undefined) kept = { deltas: new Map(), newestBase: base, bytes: 0 };
+    if (kept === undefined) kept = { deltas: new Map(), newestBase: base, rewind: undefined, bytes: 0 };
     else this.rows.delete(row);
     this.rows.set(row, kept);
     kept.newestBase = maxVersion(kept.newestBase, base);
@@ -164,15 +185,78 @@ export class DeltaLog {
    * or if there are more than `limit`.
    */
   path(row: RowName, from: Version, to: Version, limit = Infinity): KeptDelta[] | undefined {
+    return this.pathFromAny(row, [from], to, limit)?.path;
+  }
+
+  /** Like `path`, from the newest of `starts` that has one. `from` is its index. Requires: `starts` descend. */
+  pathFromAny(
+    row: RowName,
+    starts: readonly Version[],
+    to: Version,
+    limit: number,
+  ): { from: number; path: KeptDelta[] } | undefined {
     const deltas = this.rows.get(row)?.deltas;
     const path: KeptDelta[] = [];
-    for (let at = to; !equalVersions(at, from);) {
-      const delta = compareVersions(at, from) < 0 ? undefined : deltas?.get(versionText(at));
-      if (delta === undefined || path.length >= limit) return undefined;
-      path.push(delta);
-      at = delta.base;
+    let at = to;
+    for (const [from, start] of starts.entries()) {
+      while (compareVersions(at, start) > 0) {
+        const delta = deltas?.get(versionText(at));
+        if (delta === undefined || path.length >= limit) return undefined;
+        path.push(delta);
+        at = delta.base;
+      }
+      if (equalVersions(at, start)) return { from, path: path.reverse() };
     }
-    return path.reverse();
+    return undefined;
+  }
+
+  /** Returns the last deltas that have led to a version, newest first, as far as they are logged and within the limits. */
+  leadingTo(row: RowName, version: Version, limits: { count: number; bytes: number }): Uint8Array[] {
+    const deltas = this.rows.get(row)?.deltas;
+    const states: Uint8Array[] = [];
+    let bytes = 0;
+    let delta = deltas?.get(versionText(version));
+    while (delta !== undefined && states.length < limits.count && (bytes += delta.state.length) <= limits.bytes) {
+      states.push(delta.state);
+      delta = deltas?.get(versionText(delta.base));
+    }
+    return states;
+  }
+
+  /** Replaces the row's rewind. */
+  addRewind(row: RowName, rewind: Rewind): void {
+    const kept = this.rows.get(row);
+    if (kept === undefined) return;
+    this.dropRewind(row);
+    kept.rewind = rewind;
+    this.grow(kept, sizeOfRewind(rewind));
+  }
+
+  /** Returns the delta that produces the version to which the row's rewind leads. */
+  endOfRewind(row: RowName): KeptDelta | undefined {
+    const kept = this.rows.get(row);
+    return kept?.rewind && kept.deltas.get(versionText(kept.rewind.to));
+  }
+
+  dropRewind(row: RowName): void {
+    const kept = this.rows.size === 0 ? undefined : this.rows.get(row);
+    if (kept?.rewind === undefined) return;
+    this.grow(kept, -sizeOfRewind(kept.rewind));
+    kept.rewind = undefined;
+  }
+
+  /** Returns the changes that turn one version into another, if the log has them and they fit into one tick. */
+  catchUp(row: RowName, from: Version, to: Version): CatchUp | undefined {
+    const decoded = (start: Version, end: Version): Changes[] | undefined =>
+      this.path(row, start, end, MAX_CHANGES)?.map(({ state }) => changesOf(state));
+    const changes = decoded(from, to);
+    if (changes !== undefined) return { changes, isRewound: false };
+    const rewind = this.rows.get(row)?.rewind;
+    if (rewind === undefined || !equalVersions(rewind.from, from)) return undefined;
+    const later = decoded(rewind.to, to);
+    const missed = later && decoded(rewind.fork, rewind.to);
+    if (later === undefined || missed === undefined) return undefined;
+    return { changes: [...missed, { staged: rewind.corrections, dropped: [] }, ...later], isRewound: true };
   }
 
   /**
@@ -213,4 +297,12 @@ export class DeltaLog {
     kept.bytes += bytes;
     this.bytes += bytes;
   }
+}
+
+export function bytesOf(deltas: readonly KeptDelta[]): number {
+  return deltas.reduce((sum, { state }) => sum + state.length, 0);
+}
+
+function sizeOfRewind({ corrections }: Rewind): number {
+  return corrections.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
 }

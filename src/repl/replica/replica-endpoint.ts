@@ -6,6 +6,7 @@
  * MOVE           the fence of a slot move                                   move-message.ts
  * LIST, COUNT    the rows of whole slots                                    slot-queries.ts
  * RECALL(_HELD)  data for a replica that is recovering                      slot-queries.ts
+ * DELTAS         the missed writes of a large collection                    delta-source.ts
  * COPY           a large collection, in parts                               copy-source.ts
  * ```
  *
@@ -34,6 +35,7 @@ import { answerMove, MOVE } from './move-message.ts';
 import { type SlotRange, COUNT, LIST } from './slot-list.ts';
 import { SlotQueries } from './slot-queries.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { DELTAS } from './delta-source.ts';
 import { COPY } from './copy-source.ts';
 import { RECALL, RECALL_HELD } from './recall-message.ts';
 import { priority } from '../../cluster/frame.ts';
@@ -88,6 +90,7 @@ export class ReplicaEndpoint {
     peers.serve(MOVE, (request, { epoch }) => answerMove(request, epoch, this.epoch, replica));
     peers.serve(RECALL, (request, { epoch }) => queries.recall(request, epoch, true));
     peers.serve(RECALL_HELD, (request, { epoch }) => queries.recall(request, epoch, false));
+    peers.serve(DELTAS, (request) => replica.deltaSource.answer(request));
     peers.serve(COPY, (request) => replica.source.answer(request));
     peers.serve(COUNT, (request, { epoch }) => queries.count(request, epoch));
     peers.serve(LIST, (request, { epoch }) => queries.list(request, epoch));

@@ -21,7 +21,7 @@ import type { PromiseTable } from '../register/promise-table.ts';
 import type { MarkApply } from './mark-apply.ts';
 import { isMarkRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer } from '../register/replica-message.ts';
-import type { ReplicaRows } from './replica-rows.ts';
+import type { BaseSource, ReplicaRows } from './replica-rows.ts';
 import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -159,7 +159,10 @@ export class ReplicaRecall {
     const { rows, marks, acceptor } = this.deps;
     const isMark = isMarkRow(row);
     try {
-      if (isDelta(value)) return await this.restoreCopied(row, version, anew);
+      if (isDelta(value))
+        return (
+          (!anew && (await this.restoreByDeltas(row, version, value))) || (await this.restoreCopied(row, version, anew))
+        );
       const state = value === undefined ? undefined : decodeRowState(value);
       for (;;) {
         if (this.deps.isStopped()) return false;
@@ -231,9 +234,23 @@ export class ReplicaRecall {
     }
   }
 
+  /** Brings an intact large collection to this version or a newer one. Returns false if that takes a whole copy. */
+  private async restoreByDeltas(row: RowName, wanted: Version, reference: Uint8Array): Promise<boolean> {
+    const { rows, copies } = this.deps;
+    while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
+    if (copies === undefined || !rows.isInCells) return false;
+    if (compareVersions(rows.floor, wanted) < 0) await copies.fetchDeltas(row, rows.held, wanted);
+    while (rows.lookUp(row) === lookup.MISS) await rows.fetch(row);
+    if (compareVersions(rows.floor, wanted) >= 0) return true;
+    const { version, state } = copies.deltas.endOfRewind(row) ?? { version: wanted, state: reference };
+    const way = rows.isInCells ? copies.catchUp(row, rows.held, version) : undefined;
+    if (way === undefined || compareVersions(version, wanted) < 0 || this.deps.isStopped()) return false;
+    return await this.install(row, version, state, way);
+  }
+
   /** Restores a large collection by copying this version, or a newer one, in parts. */
   private async restoreCopied(row: RowName, version: Version, anew: boolean): Promise<boolean> {
-    const { rows, copies, acceptor } = this.deps;
+    const { rows, copies } = this.deps;
     const copied = await copies?.bring(row, version);
     // `lost` means that no other replica has a complete copy. If `anew` is set, this replica has the row already and
     // was fetching it only in case parts were missing. It then keeps its own row, and the restore counts as done.
@@ -244,10 +261,16 @@ export class ReplicaRecall {
     if (compareVersions(rows.floor, copied.version) >= (anew ? 1 : 0)) return true;
     // The fetched copy of the collection may have been dropped during the disk read above.
     if (copies?.at(row, copied.version) !== copied) return false;
-    const { kind } = acceptor.accept(row, copied.version, copied.version, rows.floor);
+    return await this.install(row, copied.version, copied.state, copied);
+  }
+
+  /** Requires: the row was looked up in this tick. */
+  private async install(row: RowName, version: Version, state: Uint8Array, from: BaseSource): Promise<boolean> {
+    const { rows, copies, acceptor } = this.deps;
+    const { kind } = acceptor.accept(row, version, version, rows.floor);
     if (kind !== 'apply' && kind !== 'conflict' && kind !== 'repeat') return false;
-    const sequence = rows.apply(copied.version, decodeRowState(copied.state), undefined, copied);
-    copies.taken(row);
+    const sequence = rows.apply(version, decodeRowState(state), undefined, from);
+    copies?.taken(row);
     await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
     return true;
   }

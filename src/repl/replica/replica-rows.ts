@@ -48,14 +48,8 @@ import { isIndexable, RowWriter } from '../../keyspace/rows/row-writer.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { elementKey, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
-import type { KeptDelta } from './delta-log.ts';
-import {
-  decodeRowState,
-  deletedRowState,
-  NEVER_WRITTEN,
-  newRowState,
-  type RowState,
-} from '../../keyspace/state/row-state.ts';
+import type { CatchUp } from './delta-log.ts';
+import { deletedRowState, NEVER_WRITTEN, newRowState, type RowState } from '../../keyspace/state/row-state.ts';
 import { packWhole } from '../../keyspace/state/row-whole.ts';
 import {
   ceilingVersion,
@@ -81,11 +75,10 @@ const SIZE_BYTES = 8;
 
 /**
  * How to rebuild the version that a delta applies to (its base), if the local row has a different version. Either
- * `changes` has the earlier deltas that lead to the base, or `generation` identifies the cells of a copy of the base
+ * `changes` lead to the base, or `generation` identifies the cells of a copy of the base
  * that was fetched from another replica (row-copies.ts).
  */
-export interface BaseSource {
-  readonly changes?: readonly KeptDelta[] | undefined;
+export interface BaseSource extends Partial<CatchUp> {
   readonly generation?: number | undefined;
 }
 
@@ -486,7 +479,7 @@ export class ReplicaRows {
     if (this.flushed) this.noteFlushed(version);
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {
-      if (changes === undefined) memory?.forget(key, keyLength, before.generation);
+      if (changes === undefined || from?.isRewound === true) memory?.forget(key, keyLength, before.generation);
       else for (const each of changes) memory?.committed(key, keyLength, before.generation, each);
     }
     const at = this.remembered.records.find(this.lookedUp);
@@ -531,7 +524,7 @@ export class ReplicaRows {
       writer.adoptCells();
     } else if (isInCells) {
       // First apply the missed deltas between the local version and this delta's base.
-      applied = [...(from?.changes ?? []).map((earlier) => changesOf(earlier.state)), delta];
+      applied = [...(from?.changes ?? []), delta];
       for (const changes of applied) writer.putCells(before.generation, changes);
     } else {
       // The collection was packed in its head, and now moves into cells.
@@ -553,12 +546,6 @@ export class ReplicaRows {
     if (length > this.key.length) this.key = new Uint8Array(2 * length);
     this.keyLength = writeLatin1(this.key, 0, row);
   }
-}
-
-/** Decodes the element changes of a delta. */
-function changesOf(state: Uint8Array): Changes {
-  const { value } = decodeRowState(state);
-  return readDelta(value, readCollectionHead(value).end);
 }
 
 /** Encodes the head value of a collection in cells: its header, followed by the packed size of its elements. */

@@ -56,6 +56,7 @@ import { ReplicaSlots } from './replica-slots.ts';
 import { PlainRequests } from './plain-requests.ts';
 import { PromiseTable } from '../register/promise-table.ts';
 import type { Held } from '../register/register-deps.ts';
+import { DeltaSource } from './delta-source.ts';
 import { CopySource } from './copy-source.ts';
 import type { RowCopies } from './row-copies.ts';
 import { RowLoader } from './row-loader.ts';
@@ -139,6 +140,7 @@ export class Replica {
   readonly journals: ReplicaJournals;
   /** Streams large collections to other nodes. */
   readonly source: CopySource;
+  readonly deltaSource: DeltaSource;
   /** Stores the rows of a bulk copy. */
   readonly loader: RowLoader;
   private readonly copies: RowCopies | undefined;
@@ -239,16 +241,10 @@ export class Replica {
       give: (sequence, reply, answer, group) => this.give(sequence, reply, answer, group),
     });
     const whenDurable = (sequence: number, run: () => void): void => this.whenDurable(sequence, run);
-    this.source = new CopySource({
-      timers: env.timers,
-      store,
-      rows: this.rows,
-      deltas: this.copies?.deltas,
-      uploads: this.copies?.uploads,
-      firstNumber: hlc.newest,
-      isThere,
-      whenDurable,
-    });
+    const sent = { timers: env.timers, store, rows: this.rows, deltas: this.copies?.deltas, whenDurable };
+    this.source = new CopySource({ ...sent, uploads: this.copies?.uploads, firstNumber: hlc.newest, isThere });
+    const isIntact = (slot: number): boolean => isThere(slot) && !this.recall.isSlotRecovering(slot);
+    this.deltaSource = new DeltaSource({ ...sent, isIntact });
     this.recall = new ReplicaRecall({
       rows: this.rows,
       copies: this.copies,

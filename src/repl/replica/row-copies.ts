@@ -3,7 +3,7 @@
  *
  * A write to a large collection arrives as a delta (row-delta.ts), which can be applied only to one version, its base.
  * The whole collection is never sent in one message. If this replica has missed only a few deltas, it fetches them
- * (delta-log.ts) and applies them with the next one. Otherwise it copies the elements of some version in parts
+ * (delta-fetches.ts) and applies them with the next one. Otherwise it copies the elements of some version in parts
  * (copy-source.ts), and stores them as a new set of cells (a generation) that readers do not see. It logs the deltas
  * that arrive meanwhile, so that it can advance the copy to the base of the next ACCEPT:
  *
@@ -38,11 +38,12 @@ import { readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { type CopyPart, decodeOpened, decodePart, type OpenedCopy, type CopyRequest, COPY } from './copy-source.ts';
-import { DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
+import { DeltaFetches, type RowSource } from './delta-fetches.ts';
+import { type CatchUp, DeltaLog, type KeptDelta, MAX_CHANGES } from './delta-log.ts';
 import type { BaseSource } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import type { Held } from '../register/register-deps.ts';
-import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
+import { changesOf, wholeLength } from '../../keyspace/state/row-delta.ts';
 import { baseOf, decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { referenceTo } from '../../keyspace/state/row-whole.ts';
@@ -80,7 +81,7 @@ export interface CopiesOptions {
   /** Returns the size in bytes above which a collection is copied in parts instead of being sent whole. */
   limit(): number;
   /** Returns the row's other replicas, in the order in which to ask them. */
-  sources(row: RowName): readonly MemberId[];
+  sources(row: RowName): readonly RowSource[];
   readonly peers: Pick<Peers, 'ask'>;
   /**
    * Reserves a generation: a number under which a copy's cells are stored before any head refers to them.
@@ -147,13 +148,15 @@ export class RowCopies {
   private readonly inSlot = new Map<number, number>();
   /** Likewise, without the brief copies. */
   private readonly longInSlot = new Map<number, number>();
+  private readonly fetches: DeltaFetches;
   private filling = 0;
   private sweep: Timer | undefined = undefined;
   /** Counters since the process started. */
-  readonly counts = { rowsCopied: 0, elementsCopied: 0, changesCopied: 0 };
+  readonly counts = { rowsCopied: 0, elementsCopied: 0, changesCopied: 0, elementsCorrected: 0 };
 
   constructor(options: CopiesOptions) {
     this.options = options;
+    this.fetches = new DeltaFetches({ ...options, deltas: this.deltas, counts: this.counts });
   }
 
   /** The size in bytes above which a collection is copied in parts instead of being sent whole. */
@@ -168,7 +171,7 @@ export class RowCopies {
 
   /** The number of large collections that this node knows it lacks. */
   get lacking(): number {
-    let count = 0;
+    let count = this.fetches.size;
     for (const copy of this.copies.values()) if (!copy.isFilled) count++;
     return count;
   }
@@ -231,16 +234,10 @@ export class RowCopies {
     return wholeLength(state) > this.limit ? this.deltas.record(row, version, state) : undefined;
   }
 
-  /**
-   * Returns the logged deltas that lead from the local version `held` to `version`. Returns undefined if a delta is
-   * missing, if there are too many, or if the row's elements are being copied instead.
-   */
-  changesTo(row: RowName, held: Version, version: Version): readonly KeptDelta[] | undefined {
-    const copy = this.copies.get(row);
-    // Skip the search of the delta log if the row is being fetched, or all its elements have been. Searching the log
-    // for every ACCEPT would take too long then.
-    if (copy !== undefined && (!copy.isFilled || copy.copied !== undefined)) return undefined;
-    return this.deltas.path(row, held, version, MAX_CHANGES);
+  /** Returns the changes that turn the local version `held` into `version`, if the delta log has them. */
+  catchUp(row: RowName, held: Version, version: Version): CatchUp | undefined {
+    // Once elements are being copied, the log has a gap, and searching it for every ACCEPT would take too long.
+    return this.copies.get(row)?.cells === undefined ? this.deltas.catchUp(row, held, version) : undefined;
   }
 
   /**
@@ -269,10 +266,10 @@ export class RowCopies {
   wayTo(row: RowName, held: Version | undefined, base: Version, version: Version): BaseSource | undefined {
     const upload = this.uploads?.at(row, base);
     if (upload !== undefined) return { generation: upload.generation };
-    const changes = held === undefined ? undefined : this.changesTo(row, held, base);
-    if (changes !== undefined) return { changes };
-    // The replica that sent the copy may already have applied the delta, so a copy at `version` will do too. Applying
-    // the delta a second time is harmless.
+    // The replica that sent the corrections or the copy may already have applied the delta, so `version` will do too.
+    // Applying the delta a second time is harmless.
+    const changes = held && (this.catchUp(row, held, base) ?? this.catchUp(row, held, version));
+    if (changes !== undefined) return changes;
     const copied = this.at(row, base) ?? this.at(row, version);
     return copied === undefined ? undefined : { generation: copied.generation };
   }
@@ -286,7 +283,31 @@ export class RowCopies {
       if (!copy.isFilled || this.leadsTo(copy, wanted)) return;
       this.drop(copy);
     }
-    this.begin(new RowCopy(row, wanted, have), wholeLength(delta) <= this.limit);
+    const isSmall = wholeLength(delta) <= this.limit;
+    const copyAll = (): void => {
+      if (!this.copies.has(row)) this.begin(new RowCopy(row, wanted, have), isSmall);
+    };
+    if (have.stamp === 0) copyAll();
+    else {
+      this.fetches.start(row, have, wanted, (outcome) => {
+        if (outcome === 'fetched') this.options.settle(row);
+        else if (outcome === 'too far') copyAll();
+      });
+    }
+  }
+
+  /** Calls `done` when the row's missed deltas have arrived, or have not. Returns false if none are being fetched. */
+  awaitDeltas(row: RowName, done: () => void): boolean {
+    return this.fetches.whenOver(row, (outcome) => {
+      if (outcome === 'fetched') done();
+      else this.options.env.timers.after(retryMs.STEP, done);
+    });
+  }
+
+  /** Tries to fetch the deltas from `have` to `wanted`. Unlike `missed`, it neither installs them nor begins a whole copy. */
+  fetchDeltas(row: RowName, have: Version, wanted: Version): Promise<void> {
+    this.fetches.start(row, have, wanted, () => {});
+    return new Promise((resolve) => this.fetches.whenOver(row, () => resolve()) || resolve());
   }
 
   /** Starts to copy this version or a newer one. `done` is called once, whether or not the copy has succeeded. */
@@ -319,6 +340,8 @@ export class RowCopies {
 
   /** Drops the row's copy, if any, because this replica has accepted a version of the row. */
   taken(row: RowName): void {
+    this.fetches.cancel(row);
+    this.deltas.dropRewind(row);
     const copy = this.copies.size === 0 ? undefined : this.copies.get(row);
     if (copy !== undefined) this.drop(copy);
   }
@@ -332,10 +355,12 @@ export class RowCopies {
    * such slots.
    */
   leave(isLeft: (slot: number) => boolean): void {
+    for (const row of this.fetches.rows()) if (isLeft(slotOfRow(row))) this.fetches.cancel(row);
     for (const copy of this.copies.values()) if (isLeft(slotOfRow(copy.row))) this.drop(copy);
   }
 
   close(): void {
+    this.fetches.close();
     this.sweep?.cancel();
     for (const copy of this.copies.values()) copy.isOver = true;
     this.copies.clear();
@@ -371,10 +396,8 @@ export class RowCopies {
     assert(equalVersions(base, copied.version), 'a delta must be applied to exactly its base version');
     const { store, memory } = this.options;
     const cells = copy.cells as CellsAhead;
-    const state = decodeRowState(bytes);
-    const { end } = readCollectionHead(state.value);
     const batch = store.newBatch();
-    const changes = readDelta(state.value, end);
+    const changes = changesOf(bytes);
     putCellChanges(batch, cells, changes);
     if (batch.count > 0) store.write(batch);
     memory.committed(cells.head, cells.headLength, cells.generation, changes);
@@ -420,7 +443,7 @@ export class RowCopies {
     const { env, settle } = this.options;
     const sources = this.options.sources(copy.row);
     let damaged = 0;
-    for (const from of sources) {
+    for (const { id: from } of sources) {
       try {
         if (await this.copyFrom(from, copy)) {
           await this.follow(copy);

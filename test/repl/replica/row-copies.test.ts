@@ -9,6 +9,7 @@ import { cellKey } from '../../../src/keyspace/cells/element-cells.ts';
 import { packCollection } from '../../../src/keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../../src/keyspace/cells/elements.ts';
 import { decodeOpened, COPY } from '../../../src/repl/replica/copy-source.ts';
+import { DELTAS } from '../../../src/repl/replica/delta-source.ts';
 import { Replica } from '../../../src/repl/replica/replica.ts';
 import { RowCopies } from '../../../src/repl/replica/row-copies.ts';
 import { deltaState } from '../../../src/keyspace/state/row-delta.ts';
@@ -74,8 +75,15 @@ class Copier {
       store,
       memory: keyspace.cells,
       limit: () => this.limit,
-      sources: () => (from === undefined ? [] : [9]),
-      peers: scriptedPeers((_to, { payload }, answered) => {
+      sources: () => (from === undefined ? [] : [{ id: 9, isSpared: false, isLate: false, isOutdated: false }]),
+      peers: scriptedPeers((_to, { method, payload }, answered) => {
+        if (method === DELTAS.number) {
+          const request = DELTAS.request.decode(payload);
+          void from?.replica.deltaSource
+            .answer(request)
+            .then((told) => answered(told instanceof Failed ? undefined : DELTAS.answer.encode(told, request)));
+          return;
+        }
         void from?.replica.source
           .answer(COPY.request.decode(payload))
           .then((told) => answered(told instanceof Failed ? undefined : told));
