@@ -7,6 +7,8 @@ import type { RespObserver } from './resp-client.ts';
 export interface Call {
   readonly client: string;
   readonly node: string;
+  /** For the delivery of a message, the node at which it was published. */
+  readonly origin?: string;
   readonly text: string;
   readonly startMs: number;
   readonly endMs: number;

@@ -1,11 +1,13 @@
-/** Makes one node at a time fail, and lets it recover before the next one does. */
+/** Makes one node or link at a time fail, and lets it recover before the next one does. */
 
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import type { Company } from './company.ts';
-import { votesOnAll } from './inside.ts';
+import { clusterOf, topologyOf, votesOnAll } from './inside.ts';
 import type { Ending, Machine } from './machine.ts';
-import type { Outage } from './one-failure.ts';
+import { isLinkFailure, type Outage } from './one-failure.ts';
+import { BACKLOG_LENGTH } from './services-company.ts';
+import { areReady } from './sim-cluster.ts';
 import { Stalls } from './stalls.ts';
 import type { FailureName } from './swarm.ts';
 import type { TroubleWorld } from './trouble.ts';
@@ -14,6 +16,7 @@ interface FailingWorld extends TroubleWorld {
   readonly companies: readonly Company[];
   /** The nodes that clients move to. A victim is taken out, or all clients would soon be waiting for it. */
   readonly targets: string[];
+  violation(what: string): void;
 }
 
 /** The nodes have this long to meet before the clients start. */
@@ -77,6 +80,31 @@ export class FailingNodes {
     },
     cutOut: (victim) => this.impair(victim, (other) => this.world.network.cut(victim.name, other)),
     cutIn: (victim) => this.impair(victim, (other) => this.world.network.cut(other, victim.name)),
+    flapping: async (victim) => {
+      for (let left = 6; left > 0; left--) {
+        for (const other of this.peersOf(victim)) this.cutBothWays(victim, other);
+        await this.sleep(30, 200);
+        this.world.network.mendAll();
+        await this.sleep(50, 700);
+      }
+    },
+    resets: async (victim) => {
+      for (let left = 10; left > 0; left--) {
+        for (const other of this.peersOf(victim)) this.world.network.resetBetween(victim.host, other.host);
+        await this.sleep(20, 400);
+      }
+    },
+    cutInDuringJoin: async (victim) => {
+      const { machines } = this.world;
+      const joiner = machines.at(-1) as Machine;
+      joiner.start();
+      await this.until(() => joiner.node !== undefined && topologyOf(joiner.node) !== undefined, 'no node joins');
+      await this.sleep(0, 1_500);
+      await this.faults.cutIn(victim);
+      await this.until(() => areReady(machines), 'the join does not end');
+    },
+    cutLink: (victim) => this.impairOneLink(victim, (other) => this.cutBothWays(victim, other)),
+    cutLinkOneWay: (victim) => this.impairOneLink(victim, (other) => this.world.network.cut(victim.name, other.name)),
     stalls: async () => {
       const stalls = new Stalls(this.world, this.random);
       await this.sleep(3_000, 5_000);
@@ -95,17 +123,27 @@ export class FailingNodes {
     for (const name of names) {
       for (const company of world.companies) company.prolong();
       await this.sleep(400, 700);
-      const victim = this.random.pick(world.machines);
+      const victim = this.random.pick(world.machines.filter((machine) => world.targets.includes(machine.name)));
       const startMs = this.nowMs;
       world.note(`failure: ${name} of ${victim.name}`);
-      world.targets.splice(world.targets.indexOf(victim.name), 1);
+      if (!isLinkFailure(name)) world.targets.splice(world.targets.indexOf(victim.name), 1);
       await this.faults[name](victim);
       const endMs = this.nowMs;
       world.note(`the failure of ${victim.name} ends`);
       await this.until(() => isReady(victim), `${victim.name} does not become ready after ${name}`);
       await this.sleep(SETTLING_MS, SETTLING_MS);
-      world.targets.push(victim.name);
+      if (!isLinkFailure(name)) world.targets.push(victim.name);
+      if (!world.swarm.joins) this.checkCopies(name);
       if (name !== 'none') this.outages.push({ name, victim: victim.name, startMs, endMs, recoveredMs: this.nowMs });
+    }
+  }
+
+  /** A replica that is behind must fetch only what it lacks. One that has restarted may not know what it has applied last. */
+  private checkCopies(failure: FailureName): void {
+    for (const { name, node, lives } of this.world.machines) {
+      const copied = (node && clusterOf(node)?.copies.counts.elementsCopied) ?? 0;
+      if (lives === 1 && copied >= BACKLOG_LENGTH / 2)
+        this.world.violation(`${name} has copied ${copied} elements after ${failure}`);
     }
   }
 
@@ -120,9 +158,24 @@ export class FailingNodes {
   }
 
   private async impair(victim: Machine, impairLink: (other: string) => void): Promise<void> {
-    for (const other of this.world.machines) if (other !== victim) impairLink(other.name);
+    for (const other of this.peersOf(victim)) impairLink(other.name);
     await this.last();
     this.world.network.mendAll();
+  }
+
+  private async impairOneLink(victim: Machine, impairLink: (other: Machine) => void): Promise<void> {
+    impairLink(this.random.pick(this.peersOf(victim)));
+    await this.last();
+    this.world.network.mendAll();
+  }
+
+  private cutBothWays(a: Machine, b: Machine): void {
+    this.world.network.cut(a.name, b.name);
+    this.world.network.cut(b.name, a.name);
+  }
+
+  private peersOf(victim: Machine): Machine[] {
+    return this.world.machines.filter((other) => other !== victim && other.isUp);
   }
 
   /** A fault may end before the failure detector has noticed it, or long after. */

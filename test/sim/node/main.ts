@@ -62,11 +62,12 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
       }
     } else {
       const onNote = trace ? { onNote: (line: string) => console.log(line) } : {};
-      const result = await runScene({ ...sceneOf(seed, options), ...onNote });
+      const scene = sceneOf(seed, options);
+      const result = await runScene({ ...scene, ...onNote });
       results.push({ ...result, notes: [] });
       if (result.violations.length > 0) {
         failures++;
-        printFailure(result, `--nodes ${result.swarm.nodes} --slots ${SLOT_COUNT}${modeOf(options)}`);
+        printFailure(result, `--nodes ${scene.nodes} --slots ${SLOT_COUNT}${modeOf(options)}`);
       } else if (seeds === 1) console.log({ ...result, notes: result.notes.length });
     }
     // What a WeakRef has seen is kept until the real event loop turns, which it never does within a run.
@@ -105,7 +106,7 @@ function oneCopy(seed: number, nodes: number): Partial<Swarm> {
 function sceneOf(seed: number, options: NodeRunOptions): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
   if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
-  if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, options.fault) };
+  if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, nodes, options.fault) };
   if (options.combined) return { seed, nodes, swarm: drawCombination(seed) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }
@@ -144,7 +145,7 @@ async function firstViolation(seed: number, hunt: Hunt): Promise<string | undefi
   const { mutant, trace, favoured, oneFailure = false } = hunt;
   if (mutant?.schedule !== undefined) return await schedules[mutant.schedule](seed);
   if (mutant === undefined && !oneFailure && hasLinkedCentres(seed)) return (await runLinked(seed, trace)).wrong[0];
-  const drawn = oneFailure ? drawOneFailure(seed, hunt.fault) : drawCombination(seed);
+  const drawn = oneFailure ? drawOneFailure(seed, nodesOfCombination(seed), hunt.fault) : drawCombination(seed);
   const scene =
     mutant === undefined
       ? { seed, nodes: nodesOfCombination(seed), swarm: { ...drawn, ...favoured } }

@@ -1,5 +1,6 @@
 /** What a run with one failing node at a time draws (`--combined --one-failure`), and how its clients' calls are judged. */
 
+import { UNHEALTHY_MS } from '../../../src/cluster/bus-silence.ts';
 import { noFaults } from '../disk.ts';
 import { Prng } from '../prng.ts';
 import type { Call } from './call-log.ts';
@@ -12,7 +13,10 @@ const NETWORK = { ...calmNetwork(), baseUs: 2_250, jitterUs: 250 };
 const ROUND_TRIP_MS = (2 * (NETWORK.baseUs + NETWORK.jitterUs)) / 1000;
 const MAX_WAIT_MS = 50 * ROUND_TRIP_MS;
 
-/** Every run has `services`, and one of these. The other workloads administer the cluster, or expect refusals. */
+/** Each short absence of a node is a false alarm, which doubles the patience with it. Finding it late takes two patiences. */
+const MAX_FLAPPING_WAIT_MS = MAX_WAIT_MS + 2 * UNHEALTHY_MS;
+
+/** Every run has `services`, `broadcasts` and one of these. The other workloads administer the cluster, or expect refusals. */
 const COMPANIES: readonly CompanyName[] = [
   'pipelines',
   'tallies',
@@ -44,13 +48,20 @@ export interface Offence {
 }
 
 /** `only` replaces the failures that the seed draws. */
-export function drawOneFailure(seed: number, only?: FailureName): Partial<Swarm> {
+export function drawOneFailure(seed: number, nodes: number, only?: FailureName): Partial<Swarm> {
   const random = new Prng(seed).split('one failure');
   const drawn = random.shuffle(failures.filter((name) => name !== 'none' && name !== 'stalls')).slice(0, 2);
+  // The patience with a node that has flapped stays long for many seconds.
+  if (drawn[0] === 'flapping') drawn.reverse();
+  const chosen = drawn.map((name) => only ?? name);
+  const joins = chosen.includes('cutInDuringJoin');
   return {
     ...drawCombination(seed),
-    failures: drawn.map((name) => only ?? name),
-    companies: ['services', random.pick(COMPANIES)],
+    failures: chosen,
+    joins,
+    nodes: nodes + Number(joins),
+    takesDetours: true,
+    companies: ['services', 'broadcasts', random.pick(COMPANIES)],
     network: NETWORK,
     disk: { ...noFaults(), slowness: 0.1 },
     thinkMs: 200,
@@ -67,6 +78,11 @@ export function drawOneFailure(seed: number, only?: FailureName): Partial<Swarm>
   };
 }
 
+/** Whether only one link of the victim fails, so that its own clients must not notice either. */
+export function isLinkFailure(name: FailureName): boolean {
+  return name === 'cutLink' || name === 'cutLinkOneWay';
+}
+
 export function describeOutage({ name, victim, startMs, endMs, recoveredMs }: Outage): string {
   return `${name} of ${victim} from ${startMs.toFixed(0)} to ${endMs.toFixed(0)} ms, healthy at ${recoveredMs.toFixed(0)} ms`;
 }
@@ -79,6 +95,7 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
     const met = outages.filter(({ startMs, recoveredMs }) => call.endMs >= startMs && call.startMs <= recoveredMs);
     if (met.some((outage) => excuses(outage, call))) return [];
     const [outage] = met;
+    if (outage?.name === 'flapping' && error === undefined && waitMs <= MAX_FLAPPING_WAIT_MS) return [];
     const when = outage === undefined ? 'no fault' : `${call.startMs < outage.endMs ? '' : 'after '}${outage.name}`;
     const kind = `${when}, ${call.client.replace(/\.?\d+$/, '')}, ${error ?? 'wait'}`;
     const timing = `from ${call.startMs.toFixed(1)} for ${waitMs.toFixed(0)} ms`;
@@ -93,6 +110,8 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
  */
 function excuses({ name, victim, endMs }: Outage, call: Call): boolean {
   if (name === 'stalls') return call.reply?.startsWith('-') === false;
+  if (isLinkFailure(name)) return false;
+  if (victim === call.origin) return true;
   return victim === call.node && !(name === 'restart' && call.endMs < endMs && call.reply?.startsWith('-') === true);
 }
 

@@ -52,6 +52,7 @@ import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
 import { CACHE_DIRECTIVES, CacheCompany } from './cache-company.ts';
 import { PoliciesCompany } from './policies-company.ts';
+import { BroadcastsCompany } from './broadcasts-company.ts';
 import { CallLog } from './call-log.ts';
 import { FailingNodes, WARM_UP_MS } from './failing-nodes.ts';
 import { type Offence, offencesOf, type Outage } from './one-failure.ts';
@@ -126,6 +127,7 @@ const companyOf = {
   policies: PoliciesCompany,
   cache: CacheCompany,
   services: ServicesCompany,
+  broadcasts: BroadcastsCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */
@@ -197,6 +199,8 @@ class Scene extends SimCluster {
     this.loop.wallOffsetMs += formation?.ms ?? 0;
     for (let index = 0; index < swarm.nodes; index++) this.drawMachine(index, formation);
     const targets = this.machines.map(({ name }) => name);
+    // It is a failure that starts the joining node.
+    if (swarm.joins && swarm.failures !== undefined) targets.pop();
     const world = {
       loop: this.loop,
       network: this.network,
@@ -291,6 +295,7 @@ class Scene extends SimCluster {
       drift: (random.next() * 2 - 1) * swarm.drift,
       image: formation?.images[index],
     });
+    machine.takesDetours = swarm.takesDetours;
     machine.missChance = swarm.missChance;
     machine.usesBlobFiles = swarm.blobValueBytes !== undefined;
   }
@@ -323,7 +328,8 @@ class Scene extends SimCluster {
     for (const writer of this.hintWriters) writer.start();
     // A write at level session may be on one disk only, and that one may be lost.
     if (!swarm.losesDisk) for (const session of this.sessions) session.start();
-    if (swarm.joins) this.loop.post(this.random.next() * swarm.runMs * 500, () => this.machines.at(-1)?.start());
+    if (swarm.joins && swarm.failures === undefined)
+      this.loop.post(this.random.next() * swarm.runMs * 500, () => this.machines.at(-1)?.start());
     if (swarm.failures === undefined) this.trouble.start();
     if (swarm.purges) this.purging.start();
     if (swarm.failures !== undefined) await this.loop.settle(this.failing.run(swarm.failures));

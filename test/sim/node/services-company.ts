@@ -14,6 +14,8 @@ type Words = readonly string[];
 interface Counter {
   readonly increase: Words;
   readonly read: Words;
+  /** Its first value. The default is 0. */
+  readonly start?: number;
 }
 
 /** What the clients know about a counter. */
@@ -32,6 +34,39 @@ const scripted = (key: string): Counter => ({
 /** After a few pushes the list is a large collection. */
 const listed = (key: string): Counter => ({ increase: ['LPUSH', key, padded('element', 600)], read: ['LLEN', key] });
 
+/** Copying so many elements takes a replica 40 round trips and as many pauses, which no client may wait for. */
+export const BACKLOG_LENGTH = 20_000;
+const FILLED_AT_ONCE = 2_000;
+const BACKLOG = '{backlog}';
+
+/** A collection that takes long to copy. */
+interface Backlog {
+  fill(numbers: readonly string[]): Words;
+  counter(random: Prng): Counter;
+  /** Returns a write that removes elements, and changes no counter. */
+  churn(random: Prng): Words;
+}
+
+const BACKLOGS: readonly Backlog[] = [
+  {
+    fill: (numbers) => ['RPUSH', BACKLOG, ...numbers],
+    counter: (random) => ({
+      increase: [random.pick(['LPUSH', 'RPUSH']), BACKLOG, `job${random.below(1_000)}`],
+      read: ['LLEN', BACKLOG],
+      start: BACKLOG_LENGTH,
+    }),
+    churn: () => ['RPOPLPUSH', BACKLOG, BACKLOG],
+  },
+  {
+    fill: (numbers) => ['HSET', BACKLOG, ...numbers.flatMap((number) => [number, '0'])],
+    counter(random) {
+      const field = String(random.below(8));
+      return { increase: ['HINCRBY', BACKLOG, field, '1'], read: ['HGET', BACKLOG, field] };
+    },
+    churn: (random) => ['HDEL', BACKLOG, String(random.between(8, BACKLOG_LENGTH))],
+  },
+];
+
 /** A run has this share of the services, which keeps it cheap and varies their mix. */
 const SERVICE_CHANCE = 0.5;
 const BLOCK_SECONDS = 2;
@@ -40,19 +75,26 @@ export class ServicesCompany extends Company {
   private readonly tallies = new Map<string, Tally>();
   private readonly nodes: readonly string[];
   private readonly running = new Set<Talker>();
+  private readonly backlog: Backlog | undefined;
   private jobs = 0;
 
   constructor(world: TalkerWorld, options: { readonly name: string; readonly random: Prng }) {
     super(world, { ...options, clients: 0 });
     this.nodes = [...world.targets];
+    this.backlog = this.random.chance(SERVICE_CHANCE) ? this.random.pick(BACKLOGS) : undefined;
   }
 
   get keys(): string[] {
-    return [...this.tallies.keys()];
+    return [...new Set([...this.tallies.values()].map(({ counter }) => counter.read[1] as string))];
   }
 
   override get isIdle(): boolean {
     return this.running.size === 0;
+  }
+
+  override async prepare(checker: Talker): Promise<void> {
+    for (let first = 0; first < BACKLOG_LENGTH && this.backlog !== undefined; first += FILLED_AT_ONCE)
+      await checker.askSurely([this.backlog.fill(Array.from({ length: FILLED_AT_ONCE }, (_, i) => String(first + i)))]);
   }
 
   override start(): void {
@@ -71,6 +113,21 @@ export class ServicesCompany extends Company {
     );
     this.deploy('reader', 100, (talker) => this.turn(talker));
     this.deploy('worker', 20, (talker, node) => this.awaitJob(talker, node));
+    if (this.backlog !== undefined) this.useBacklog(this.backlog);
+  }
+
+  private useBacklog(backlog: Backlog): void {
+    const { random } = this;
+    const alone = async (talker: Talker): Promise<void> => {
+      if (random.chance(0.3)) await talker.ask([backlog.churn(random)]);
+      else await this.increase(talker, [backlog.counter(random)]);
+    };
+    const beside = (key: string, isAtomic: boolean) => (talker: Talker) =>
+      this.increase(talker, [backlog.counter(random), plain(key)], isAtomic);
+    this.deploy('backlog', 30, alone, 1);
+    this.deploy('backlog-batch', 100, beside('backlog:batch', false), 0.3);
+    this.deploy('backlog-lease', 50, beside(`${BACKLOG}lease`, true), 0.3);
+    this.deploy('backlog-locks', 200, beside('backlog:locks', true), 0.3);
   }
 
   async finish(checker: Talker): Promise<void> {
@@ -93,8 +150,13 @@ export class ServicesCompany extends Company {
   }
 
   /** May run a service at two or three nodes, with a mean pause of `thinkMs` between the steps of each client. */
-  private deploy(service: string, thinkMs: number, step: (talker: Talker, node: string) => Promise<void>): void {
-    if (!this.random.chance(SERVICE_CHANCE)) return;
+  private deploy(
+    service: string,
+    thinkMs: number,
+    step: (talker: Talker, node: string) => Promise<void>,
+    chance = SERVICE_CHANCE,
+  ): void {
+    if (!this.random.chance(chance)) return;
     const work = async (talker: Talker, node: string): Promise<void> => {
       this.running.add(talker);
       while (this.world.isOpen()) {
@@ -133,8 +195,9 @@ export class ServicesCompany extends Company {
   }
 
   private tallyOf(counter: Counter): Tally {
-    const key = counter.read[1] as string;
-    const tally = this.tallies.get(key) ?? { counter, replies: new Set(), attempts: 0, highest: 0 };
+    const { read, start = 0 } = counter;
+    const key = read.slice(1).join(' ');
+    const tally = this.tallies.get(key) ?? { counter, replies: new Set(), attempts: start, highest: start };
     this.tallies.set(key, tally);
     return tally;
   }

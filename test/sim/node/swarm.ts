@@ -37,12 +37,13 @@ export type CompanyName =
   | 'queries'
   | 'policies'
   | 'services'
+  | 'broadcasts'
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
 export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup' | 'spread';
 
-/** The ways in which a single node fails, and `stalls`, which hits all: see failing-nodes.ts. */
+/** The ways in which a single node or link fails, and `stalls`, which hits all: see failing-nodes.ts. */
 export const failures = [
   'none',
   'kill',
@@ -55,6 +56,11 @@ export const failures = [
   'slowDisk',
   'cutOut',
   'cutIn',
+  'flapping',
+  'resets',
+  'cutInDuringJoin',
+  'cutLink',
+  'cutLinkOneWay',
   'stalls',
 ] as const;
 export type FailureName = (typeof failures)[number];
@@ -82,6 +88,8 @@ export interface Swarm {
   readonly copyThreshold: number;
   /** Replicas make short changes themselves; else coordinators make all, as beside an earlier release. */
   readonly isDirect: boolean;
+  /** Whether connections go round a cut link. Without that, as beside an earlier release, the protocols meet the cut. */
+  readonly takesDetours: boolean;
   /** How long clients work, unless there are episodes: then they work until the last one has ended. */
   readonly runMs: number;
   readonly episodes: readonly EpisodeName[];
@@ -221,6 +229,7 @@ function drawFaults(random: Prng, nodes: number): Omit<Swarm, 'rots'> {
     padding: mix.pick([0, 0, 150, 400]),
     copyThreshold: random.split('copies').pick([WHOLE, 0, 2_000]),
     isDirect: random.split('direct').chance(0.85),
+    takesDetours: random.split('detours').chance(0.6),
     companies: [
       ...(mix.chance(0.5) ? new Set([mix.pick(companies), mix.pick(companies)]) : []),
       ...laterCompanies.filter(() => later.chance(LATER_COMPANY_CHANCE)),
@@ -276,6 +285,7 @@ export function calmSwarm(nodes: number): Swarm {
     padding: 150,
     copyThreshold: WHOLE,
     isDirect: true,
+    takesDetours: true,
     runMs: 1_000,
     thinkMs: 3,
     clientTimeoutMs: 1_000,
