@@ -14,13 +14,19 @@ type Command = string | readonly Word[];
 /** In the year 2096. */
 const FAR_MS = 4_000_000_000_000;
 
+/** The first releases give a replica one second for a write, however large it is and however busy the machine. */
+const ELEMENTS_AT_ONCE = 100;
+
 function* collections(size: number): Generator<Command> {
-  const many = (words: (i: number) => string): string => times(size, words).join(' ');
-  yield `HSET hash:${size} ${many((i) => `f${i} v${i}`)}`;
-  yield `RPUSH list:${size} ${many((i) => `e${i}`)}`;
-  yield `SADD set:${size} ${many((i) => `m${i}`)}`;
-  yield `SADD ints:${size} ${many((i) => String(i * 7))}`;
-  yield `ZADD zset:${size} ${many((i) => `${i / 3} m${i}`)}`;
+  for (let from = 0; from < size; from += ELEMENTS_AT_ONCE) {
+    const many = (words: (i: number) => string): string =>
+      times(Math.min(ELEMENTS_AT_ONCE, size - from), (i) => words(from + i)).join(' ');
+    yield `HSET hash:${size} ${many((i) => `f${i} v${i}`)}`;
+    yield `RPUSH list:${size} ${many((i) => `e${i}`)}`;
+    yield `SADD set:${size} ${many((i) => `m${i}`)}`;
+    yield `SADD ints:${size} ${many((i) => String(i * 7))}`;
+    yield `ZADD zset:${size} ${many((i) => `${i / 3} m${i}`)}`;
+  }
   yield* times(size, (i) => `XADD stream:${size} ${i + 1}-1 n ${i} text t${i}`);
   yield `XGROUP CREATE stream:${size} workers 0`;
   yield `XREADGROUP GROUP workers ann COUNT 2 STREAMS stream:${size} >`;
@@ -94,22 +100,39 @@ const ADDITIONS: Readonly<Record<string, (isCluster: boolean) => Iterable<Comman
   c29f7863: () => [`TS.ADD series:nanoseconds ${WIDE_TIMESTAMP} 1`],
 };
 
+/**
+ * The first releases answer UNCERTAIN if a busy machine stalls a replica. The command is then repeated, and may take effect twice
+ * or be refused as a duplicate. Neither matters, because the expected contents are read afterwards.
+ */
+async function write(client: RawClient, command: Command): Promise<void> {
+  const words = typeof command === 'string' ? command.split(' ') : command;
+  let attempts = 0;
+  await until(`the release has run ${String(words[0])}`, async () => {
+    const [reply] = await client.pipeline([words]);
+    attempts++;
+    if (!(reply instanceof RespError)) return true;
+    if (reply.message.startsWith('UNCERTAIN')) return false;
+    assert.ok(attempts > 1 && /exists|equal or smaller/.test(reply.message), `${String(words[0])}: ${reply.message}`);
+    return true;
+  });
+}
+
 /** Fills the empty server of this release at `port`, and returns its contents as the release itself reads them. */
 export async function fill(release: string, port: number, isCluster: boolean): Promise<string[]> {
   const client = await RawClient.connect({ port });
   try {
     for (const [first, commandsFor] of Object.entries(ADDITIONS)) {
       if (!releasesFrom(first).includes(release)) continue;
-      for (const command of commandsFor(isCluster)) {
-        const [reply] = await client.pipeline([typeof command === 'string' ? command.split(' ') : command]);
-        if (reply instanceof RespError) assert.fail(`${String(command).slice(0, 60)}: ${reply.message}`);
-      }
+      for (const command of commandsFor(isCluster)) await write(client, command);
     }
     await until('the prefix is deleted', async () => (await client.call('EXISTS', 'dropped:1')) === 0);
   } finally {
     await client.close();
   }
   const contents = await readContents(port, isCluster);
-  assert.ok(contents.includes(JSON.stringify([0, 'counter', 'string', -1, '"42"'])), 'the contents list the keys');
+  assert.ok(
+    contents.includes(JSON.stringify([0, 'string:short', 'string', -1, '"hello"'])),
+    'the contents list the keys',
+  );
   return contents;
 }
