@@ -6,10 +6,10 @@
  */
 
 import { type Env, monotonicMs } from '../env/env.ts';
-import type { Bus } from './bus.ts';
+import type { CapabilitySet } from '../schema/capabilities.ts';
 import type { BusMeeting } from './bus-meeting.ts';
 import type { BusPeer } from './bus-peer.ts';
-import { BusRelay } from './bus-relay.ts';
+import { BusRelay, type RelayBus } from './bus-relay.ts';
 import { DIAL_ROUND_TRIPS, PROMPT_MS } from './bus-silence.ts';
 import { MIN_PATIENCE_MS } from './peer-timing.ts';
 import type { NodeName } from './swim-message.ts';
@@ -28,7 +28,11 @@ const RELAPSE_MS = 5_000;
 
 export interface DetoursOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
-  readonly bus: Pick<Bus, 'request' | 'onRequest' | 'isHealthy' | 'capabilitiesOf' | 'lastCapabilitiesOf'>;
+  readonly bus: RelayBus & {
+    isHealthy(name: NodeName): boolean;
+    capabilitiesOf(name: NodeName): CapabilitySet | undefined;
+    lastCapabilitiesOf(name: NodeName): CapabilitySet | undefined;
+  };
   readonly meeting: Pick<BusMeeting, 'accept' | 'greet' | 'isGreeting' | 'dial'>;
   readonly peers: ReadonlyMap<NodeName, BusPeer>;
   isMember(name: NodeName): boolean;

@@ -85,13 +85,17 @@ export const RELAY = method({
   answer: wire.rest,
 });
 
-export const RELAYED: typeof RELAY = {
-  ...RELAY,
+export const RELAYED = method({
   name: 'RELAYED',
   number: busMethod.RELAYED,
+  since: 'next',
+  needs: 'detours',
   route: 'relay → member',
   purpose: 'deliver the bytes of a RELAY',
-};
+  priority: priority.CONTROL,
+  request: RELAY.request,
+  answer: wire.rest,
+});
 
 /** The bus handles these itself, so no module serves them. */
 export const BUS_METHODS: readonly AnyMethod[] = [PING, HEARTBEAT, CLUSTER, IDLE, RELAY, RELAYED];

@@ -8,16 +8,30 @@
 import type { ConnectionEvents, Env } from '../env/env.ts';
 import { copyOf, EMPTY } from '../util/bytes.ts';
 import { wire } from '../util/wire.ts';
-import type { Answer, Arrival, Bus } from './bus.ts';
+import type { Ended } from './bus-batch.ts';
+import type { Outgoing } from './bus-core.ts';
 import { RELAY, RELAYED, type Relayed, relayedStep } from './bus-messages.ts';
 import { METHOD_ANSWERED, METHOD_FAILED } from './bus-method.ts';
-import { Tunnel } from './bus-tunnel.ts';
-import { priority } from './frame.ts';
+import { Tunnel, type TunnelPort } from './bus-tunnel.ts';
+import { type Message, priority } from './frame.ts';
 import type { NodeName } from './swim-message.ts';
+
+interface Arrival {
+  readonly from: NodeName;
+  readonly message: Message;
+}
+
+type Answer = (payload: Uint8Array, method?: number) => void;
+
+/** The part of the bus that carries relayed requests. */
+export interface RelayBus {
+  request(to: NodeName, outgoing: Outgoing, ended: Ended): void;
+  onRequest(method: number, handler: (arrival: Arrival, answer: Answer) => void): void;
+}
 
 export interface RelayOptions {
   readonly env: Pick<Env, 'timers' | 'random'>;
-  readonly bus: Pick<Bus, 'request' | 'onRequest'>;
+  readonly bus: RelayBus;
   /** Whether the node is a healthy member that knows these methods, and is reached without a relay. */
   isDirect(name: NodeName): boolean;
   accept(tunnel: Tunnel): ConnectionEvents;
@@ -46,14 +60,14 @@ export class BusRelay {
   /** Opens a tunnel. The far end learns of it with the first bytes. */
   open(node: NodeName, relay: NodeName, onOpen: (tunnel: Tunnel) => ConnectionEvents): void {
     const number = Math.floor(this.options.env.random.next() * Number.MAX_SAFE_INTEGER);
-    const tunnel = this.newTunnel(node, relay, number, relayedStep.OPEN);
-    tunnel.events = onOpen(tunnel);
+    const port = this.portOf(node, relay, number, relayedStep.OPEN);
+    this.tunnels.set(`${node} ${number}`, new Tunnel(node, relay, port, onOpen));
   }
 
-  private newTunnel(node: NodeName, relay: NodeName, number: number, firstStep: number): Tunnel {
+  private portOf(node: NodeName, relay: NodeName, number: number, firstStep: number): TunnelPort {
     const { timers } = this.options.env;
     const name = `${node} ${number}`;
-    const tunnel = new Tunnel(node, relay, {
+    return {
       atTickEnd: (run) => timers.atTickEnd(run),
       send: (position, bytes, ended) => {
         const step = position === 0 ? firstStep : relayedStep.DATA;
@@ -66,9 +80,7 @@ export class BusRelay {
         if (!this.tunnels.delete(name)) return;
         this.ask(relay, RELAY, { node, step: relayedStep.CLOSE, tunnel: number, position: 0, bytes: EMPTY }, () => {});
       },
-    });
-    this.tunnels.set(name, tunnel);
-    return tunnel;
+    };
   }
 
   private passOn({ from, message }: Arrival, answer: Answer): void {
@@ -87,8 +99,9 @@ export class BusRelay {
     const name = `${node} ${number}`;
     let tunnel = this.tunnels.get(name);
     if (step === relayedStep.OPEN && tunnel === undefined) {
-      tunnel = this.newTunnel(node, relay, number, relayedStep.DATA);
-      tunnel.events = this.options.accept(tunnel);
+      const port = this.portOf(node, relay, number, relayedStep.DATA);
+      tunnel = new Tunnel(node, relay, port, (opened) => this.options.accept(opened));
+      this.tunnels.set(name, tunnel);
     }
     if (step !== relayedStep.CLOSE && tunnel?.take(position, bytes, () => answer(EMPTY)) === true) return;
     this.tunnels.delete(name);

@@ -29,7 +29,7 @@ export class Tunnel implements Connection {
   readonly peer: string;
   readonly local = '';
   unsentBytes = 0;
-  events: ConnectionEvents | undefined = undefined;
+  private readonly events: ConnectionEvents;
   private readonly port: TunnelPort;
   private readonly unsent = new BusQueue<Uint8Array>();
   private readonly unread = new BusQueue<{ readonly bytes: Uint8Array; readonly confirm: () => void }>();
@@ -40,10 +40,11 @@ export class Tunnel implements Connection {
   private isPaused = false;
   private state: 'open' | 'ending' | 'closed' = 'open';
 
-  constructor(to: NodeName, relay: NodeName, port: TunnelPort) {
+  constructor(to: NodeName, relay: NodeName, port: TunnelPort, onOpen: (tunnel: Tunnel) => ConnectionEvents) {
     this.relay = relay;
     this.peer = `${to} through ${relay}`;
     this.port = port;
+    this.events = onOpen(this);
   }
 
   write(bytes: Uint8Array, length = bytes.length): boolean {
@@ -74,7 +75,7 @@ export class Tunnel implements Connection {
     this.state = 'closed';
     for (const { confirm } of this.unread.take(() => true)) confirm();
     this.port.close();
-    this.port.atTickEnd(() => this.events?.onClose());
+    this.port.atTickEnd(() => this.events.onClose());
   }
 
   /** Takes a part from the far end, and calls `confirm` once it is read. Returns false if an earlier one is missing. */
@@ -91,7 +92,7 @@ export class Tunnel implements Connection {
       const part = this.unread.shift();
       if (part === undefined) return;
       part.confirm();
-      this.events?.onData(part.bytes, part.bytes.length);
+      this.events.onData(part.bytes, part.bytes.length);
     }
   }
 
@@ -115,6 +116,6 @@ export class Tunnel implements Connection {
     this.sendParts();
     if (this.unsentBytes > 0) return;
     if (this.state === 'ending') this.destroy();
-    else this.events?.onDrain();
+    else this.events.onDrain();
   }
 }
