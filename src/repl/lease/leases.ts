@@ -34,7 +34,7 @@ import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
 import { slotCount } from '../replica/slot-list.ts';
 import { surveyJournals } from './journal-survey.ts';
 import { OpeningRepair } from './opening-repair.ts';
-import { hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
+import { coordinatorOrder, hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
@@ -291,6 +291,18 @@ export class Leases implements RowLeases {
     }
     const isWanted = this.demand.noteTransaction(span, this.nowMs());
     if (isWanted && (span.isWide || this.deps.coordinates(slot))) void this.acquire(span, false);
+    else if (isWanted && this.isHeldByStandIn(slot)) this.deps.replica.journals.end(slot);
+  }
+
+  /**
+   * Whether another replica has taken the slot's lease while this node was away. Members that are no replicas do not know
+   * that, so their transactions arrive here, and would take locks for as long as that lease lasts.
+   */
+  private isHeldByStandIn(slot: number): boolean {
+    const { view } = this.deps;
+    const order = coordinatorOrder(view, view.replicas(slot));
+    if (order.length === view.topology?.members.length || this.leaseholderOf(slot) === undefined) return false;
+    return order.find((member) => isPrompt(view, member)) === view.self;
   }
 
   /**

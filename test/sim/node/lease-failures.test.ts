@@ -6,14 +6,14 @@ import { must } from '../../../src/util/assert.ts';
 import { leasesModule } from '../../../src/wiring/leases.ts';
 import { kind } from '../../../src/repl/lease/lease-message.ts';
 import { MAX_PAST } from '../../../src/repl/replica/journal-state.ts';
-import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { clusterOf } from './inside-repair.ts';
 import { partsOf, rowOf } from './inside.ts';
 import { LeaseLoad, LISTS, MAX_WAIT_MS } from './lease-load.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
-import type { Stage } from './stage.ts';
+import { Stage } from './stage.ts';
 
 const VICTIM = 0;
 
@@ -162,4 +162,35 @@ scenario('a fence gives a large collection a new version under a lease, although
   );
   assert.notEqual(await stage.versionAt(1, LISTS[1]), before);
   assert.equal(stage.openJournals(1), 1);
+});
+
+scenario('a lease returns to the first replica, to which the other members send their transactions', async (seed) => {
+  const stage = (await Stage.open({ nodes: 4, seed, requestTimeoutMs: 5_000 })).withFastDisks();
+  const replicas = stage.replicasOf('{tag}');
+  const [first, standIn] = replicas as [number, number];
+  const outsider = must(
+    [0, 1, 2, 3].find((node) => !replicas.includes(node)),
+    'a member that is no replica',
+  );
+  const holds = (node: number): boolean =>
+    clusterOf(machineAt(stage, node)).coordinator.leases?.keeps(slotOfRow(rowOf('{tag}'))) === true;
+  const work = async (): Promise<void> => {
+    for (let i = 0; i < 100; i++) {
+      await stage.askAll(i % 2 === 0 ? standIn : outsider, [
+        ['MULTI'],
+        ['INCR', '{tag}a'],
+        ['INCR', '{tag}b'],
+        ['EXEC'],
+      ]);
+      await stage.loop.advance(40);
+    }
+  };
+  await stage.loop.advance(4_000);
+  machineAt(stage, first).pause();
+  await work();
+  assert.deepEqual([first, standIn].map(holds), [false, true]);
+  machineAt(stage, first).resume();
+  await work();
+  assert.deepEqual([first, standIn].map(holds), [true, false]);
+  assert.equal(await stage.ask(outsider, 'GET', '{tag}a'), '$200');
 });
