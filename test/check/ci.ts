@@ -9,7 +9,7 @@ import { COMPAT_ON_THREE_NODES } from './suites.ts';
 const PROTOCOLS = [
   ['batches', 'batch-faults', 'pipelines', 'shared-claims', 'silent-replica'],
   ['journal', 'journal-flush', 'wide-journal', 'lease-failures', 'lease-opening', 'moving-leases'],
-  ['hedging', 'late-node', 'one-failure'],
+  ['hedging', 'late-node', 'one-failure', 'unchosen-deltas'],
 ].flat();
 
 /** The steps that run on every commit. */
