@@ -143,16 +143,21 @@ export class Detours {
     return isAble && peers.get(name)?.relay === undefined;
   }
 
-  /** The peer has said through the relay how much it has sent. The check waits until this tick's input has been read. */
+  /**
+   * The peer has said through the relay how much it has sent. The check waits for the next tick's input, because this tick
+   * reads only the sockets that were ready when it began, and a busy machine may have suspended the process since.
+   */
   private moveIfStalled(peer: BusPeer, relay: NodeName, sent: number): void {
     const { connection } = peer;
-    this.options.env.timers.atTickEnd(() => {
+    const { timers } = this.options.env;
+    const check = (): void => {
       if (connection === undefined || connection !== peer.connection || relay === peer.relay) return;
       const { received, isPaused, offered } = connection.stream;
       if (isPaused || received >= sent || peer.silentMs < MIN_PATIENCE_MS) return;
       if (offered?.relay !== undefined && this.isDirect(offered.relay)) return;
       this.relay.open(peer.name, relay, (tunnel) => connection.moveTo(tunnel));
-    });
+    };
+    timers.atTickEnd(() => timers.atTickEnd(check));
   }
 
   private tryDirect(peer: BusPeer): void {
