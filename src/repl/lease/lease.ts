@@ -306,6 +306,12 @@ export class Lease {
   /** Resolves to whether this node's own copy of the journal is closed. */
   private async closeJournal(): Promise<boolean> {
     const { home } = this.span;
+    const { coordinator } = this.deps;
+    // A node that has stood still may hear of the next lease before it may write again. Its write would only outbid that.
+    if (!coordinator.mayBegin(this.nowMs())) {
+      await new Promise<void>((resolve) => coordinator.whenReady(Infinity, resolve, resolve));
+      if (this.isSuperseded) return false;
+    }
     await writeJournal(this.deps, home, (state, ballot) => {
       const closed = this.core.closedJournal(decodeJournal(state));
       return closed === undefined ? state : encodeJournal(closed, ballot);
