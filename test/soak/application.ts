@@ -51,11 +51,12 @@ export class Application {
   }
 
   /** Repeats the step on a connection of its own, with about this pause. */
-  repeat(pauseMs: number, step: (client: Client) => Promise<unknown>): void {
+  repeat(pauseMs: number | (() => number), step: (client: Client) => Promise<unknown>): void {
     const client = this.newClient();
     const loop = async (): Promise<never> => {
       for (;;) {
-        await sleep((pauseMs / this.pace.value) * (0.5 + this.random.next()));
+        const usualMs = typeof pauseMs === 'number' ? pauseMs : pauseMs();
+        await sleep((usualMs / this.pace.value) * (0.5 + this.random.next()));
         if (this.isStopped) continue;
         this.running++;
         client.recycle();

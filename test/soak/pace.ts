@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Site } from './site.ts';
 
-const FIRST = 0.3;
+/** A soak begins at this pace, since nodes are slowest before their code is optimized. */
 const LEAST = 0.1;
 const MOST = 2;
-const INTERVAL_MS = 10_000;
+const INTERVAL_MS = 6_000;
 
 /** The veteran's event loop should run, or wait for a core, for this share of the time. The rest is left for peaks. */
 const TARGET_BUSY = 0.4;
@@ -30,15 +30,17 @@ export class Pace {
   private isHeld: boolean;
 
   constructor(fixed: number | undefined) {
-    this.value = fixed ?? FIRST;
+    this.value = fixed ?? LEAST;
     this.isHeld = fixed !== undefined;
   }
 
-  /** Adjusts the pace until it is held. Requires: the veteran keeps its process. */
+  /** Adjusts the pace until it is held. */
   async adjust({ veteran, timeline }: Site): Promise<void> {
     while (!this.isHeld) {
-      const [sinceMs, busyMs] = [performance.now(), busyMsOf(veteran.pid)];
+      const pid = veteran.isUp ? veteran.pid : undefined;
+      const [sinceMs, busyMs] = [performance.now(), pid === undefined ? 0 : busyMsOf(pid)];
       await sleep(INTERVAL_MS);
+      if (!veteran.isUp || veteran.pid !== pid) continue;
       const next = nextPace(this.value, (busyMsOf(veteran.pid) - busyMs) / (performance.now() - sinceMs));
       // Clients that wait for a fault or a restore to end only make the machine seem idle.
       if (next < this.value || !timeline.wasDisturbed(sinceMs, ['restore'])) this.value = next;

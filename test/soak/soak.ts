@@ -51,6 +51,7 @@ export class Soak {
     await startEveryday(application);
     const payments = new Payments(application);
     const checked = [payments, new Registers(application), await Documents.start(application)];
+    pace.adjust(site).catch((error: unknown) => site.timeline.violate(error));
     const backups = new Backups(site, payments);
     await backups.start();
     const operator = new Operator(application, backups);
@@ -61,10 +62,9 @@ export class Soak {
 
     const [reshapedMs] = await Promise.all([
       operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => {
-        pace.hold();
+        setTimeout(() => pace.hold(), SETTLING_MS / 2);
         return performance.now();
       }),
-      pace.adjust(site),
       operator.doChores(random.split('chores'), plan.lengthMs),
       operator.injectFaults(random.split('faults'), plan.lengthMs),
     ]);
