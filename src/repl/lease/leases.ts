@@ -255,7 +255,9 @@ export class Leases implements RowLeases {
 
   /** Reports that `member` has declined a forwarded write. If `member` is the leaseholder, its journal gets closed. */
   declined(slot: number, member: MemberId): void {
-    if (this.leaseholderOf(slot) === member) this.deps.replica.journals.end(slot);
+    const { view, replica } = this.deps;
+    // The first requests after this node's own pause are declined as delayed, which says nothing against the holder.
+    if (this.leaseholderOf(slot) === member && !view.isLate(view.self)) replica.journals.end(slot);
   }
 
   /** Returns the slot's leaseholder, unless the slot has no lease or its holder is a late or unreachable peer. */
