@@ -130,16 +130,21 @@ export class Detours {
 
   private relaysFor(peer: BusPeer): NodeName[] {
     const fit = [...this.options.peers.values()].filter(
-      ({ name, isUp }) => isUp && name !== peer.name && name !== peer.relay && this.isDirect(name),
+      ({ name, isUp }) => isUp && name !== peer.name && name !== peer.relay && this.mayRelay(name),
     );
     const stride = Math.ceil(fit.length / PROBED_RELAYS);
     const first = this.rotation++;
     return fit.filter((_, i) => (first + i) % stride === 0).map(({ name }) => name);
   }
 
+  private mayRelay(name: NodeName): boolean {
+    return this.options.bus.isHealthy(name) && this.isDirect(name);
+  }
+
+  /** An unhealthy node counts while it is connected, so that a tunnel outlasts a pause as a socket does. */
   private isDirect(name: NodeName): boolean {
     const { bus, peers, isMember } = this.options;
-    const isAble = isMember(name) && bus.isHealthy(name) && bus.capabilitiesOf(name)?.has('detours') === true;
+    const isAble = isMember(name) && bus.capabilitiesOf(name)?.has('detours') === true;
     return isAble && peers.get(name)?.relay === undefined;
   }
 
@@ -154,7 +159,7 @@ export class Detours {
       if (connection === undefined || connection !== peer.connection || relay === peer.relay) return;
       const { received, isPaused, offered } = connection.stream;
       if (isPaused || received >= sent || peer.silentMs < MIN_PATIENCE_MS) return;
-      if (offered?.relay !== undefined && this.isDirect(offered.relay)) return;
+      if (offered?.relay !== undefined && this.mayRelay(offered.relay)) return;
       this.relay.open(peer.name, relay, (tunnel) => connection.moveTo(tunnel));
     };
     timers.atTickEnd(() => timers.atTickEnd(check));

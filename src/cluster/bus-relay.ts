@@ -32,7 +32,7 @@ export interface RelayBus {
 export interface RelayOptions {
   readonly env: Pick<Env, 'timers' | 'random'>;
   readonly bus: RelayBus;
-  /** Whether the node is a healthy member that knows these methods, and is reached without a relay. */
+  /** Whether the node is a member that knows these methods, and is reached without a relay. */
   isDirect(name: NodeName): boolean;
   accept(tunnel: Tunnel): ConnectionEvents;
   /** Takes how many bytes the member has sent on its connection to this node, and returns the same of this node. */

@@ -107,6 +107,19 @@ void test('the end of a node behind a relay is noticed at the next request', asy
   assert.deepEqual([a.outcomes, a.bus.isHealthy('b')], [['one unknown'], false]);
 });
 
+void test('a connection through a relay outlasts a pause of the peer', async () => {
+  const town = new Town(9);
+  const [a, b] = await three(town);
+  town.network.cut('a', 'b');
+  await town.pass(1_000);
+  b.machine.stop();
+  a.ask('b', 'one');
+  await town.pass(2_000);
+  b.machine.resume();
+  await town.pass(10);
+  assert.deepEqual(a.outcomes, ['one answered: one ok']);
+});
+
 void test('a connection leaves a relay that stands still', async () => {
   const town = new Town(5);
   const [a, , c] = await three(town);

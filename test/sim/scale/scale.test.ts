@@ -129,6 +129,7 @@ scenario('a node that has missed a change of the users learns of it from its nei
   const { loop, machines, network } = cluster;
   const far = strangerTo(cluster, 0, cluster.replicasOf('users'));
   const [near, other] = await loop.settle(Promise.all([cluster.connect(0), cluster.connect(far)]));
+  for (const machine of machines) machine.takesDetours = false;
   network.cut(machines[0]?.name ?? '', machines[far]?.name ?? '');
   assert.equal(await loop.settle(near.ask('ACL', 'SETUSER', 'ada', 'on', '>secret', '+@all')), '+OK');
   await loop.advance(3_000);
