@@ -30,6 +30,7 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'routing/pipeline/pipeline-order.ts alone',
   ],
   'the state of a request or a round': [
+    'keyspace/rows/database-view.ts onRow',
     'keyspace/state/given-rows.ts cells',
     'keyspace/state/given-rows.ts guess',
     'repl/coordinator/learner-reply.ts answer',

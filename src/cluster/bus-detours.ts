@@ -53,7 +53,7 @@ class Attempts {
 
 export class Detours {
   private readonly options: DetoursOptions;
-  private readonly relay: BusRelay;
+  readonly relay: BusRelay;
   private readonly attempts = new WeakMap<BusPeer, Attempts>();
   private rotation = 0;
 

@@ -26,7 +26,6 @@ type Answer = (payload: Uint8Array, method?: number) => void;
 /** The part of the bus that carries relayed requests. */
 export interface RelayBus {
   request(to: NodeName, outgoing: Outgoing, ended: Ended): void;
-  onRequest(method: number, handler: (arrival: Arrival, answer: Answer) => void): void;
 }
 
 export interface RelayOptions {
@@ -46,8 +45,6 @@ export class BusRelay {
 
   constructor(options: RelayOptions) {
     this.options = options;
-    options.bus.onRequest(RELAY.number, (arrival, answer) => this.passOn(arrival, answer));
-    options.bus.onRequest(RELAYED.number, (arrival, answer) => this.receive(arrival, answer));
   }
 
   /** Calls `answered` only if the member can be reached through the relay. See `RelayOptions.probed` for `sent`. */
@@ -83,14 +80,16 @@ export class BusRelay {
     };
   }
 
-  private passOn({ from, message }: Arrival, answer: Answer): void {
+  /** Serves RELAY. */
+  passOn({ from, message }: Arrival, answer: Answer): void {
     const request = RELAY.request.decode(message.payload);
     const ended = (bytes?: Uint8Array): void => (bytes ? answer(copyOf(bytes)) : answer(EMPTY, METHOD_FAILED));
     if (this.options.isDirect(from)) this.ask(request.node, RELAYED, { ...request, node: from }, ended);
     else ended();
   }
 
-  private receive({ from: relay, message }: Arrival, answer: Answer): void {
+  /** Serves RELAYED. */
+  receive({ from: relay, message }: Arrival, answer: Answer): void {
     const { node, step, tunnel: number, position, bytes } = RELAYED.request.decode(message.payload);
     if (step === relayedStep.PROBE) {
       answer(wire.u64.encode(this.options.probed(node, relay, position)));

@@ -185,6 +185,8 @@ export class Bus {
     this.meeting = new BusMeeting({ host: this.newMeetingHost(), identity, env, tls: () => this.tls.tls });
     const isMember = (name: NodeName): boolean => this.contacts.all.has(name);
     this.detours = new Detours({ env, bus: this, meeting: this.meeting, peers: this.peers, isMember });
+    this.onRequest(busMethod.RELAY, (arrival, answer) => this.detours.relay.passOn(arrival, answer));
+    this.onRequest(busMethod.RELAYED, (arrival, answer) => this.detours.relay.receive(arrival, answer));
     // Check for silence at the end of the tick, when all input has been read.
     const judge = (): void => this.round();
     this.life.own(env.jobs.every({ name: 'heartbeat', intervalMs: ROUND_MS }, () => env.timers.atTickEnd(judge)));

@@ -63,7 +63,7 @@ import { WalRetention } from './log/retention.ts';
 import { Emitter } from '../util/emitter.ts';
 import { stallOf } from './write-stall.ts';
 import { loans } from '../util/loans.ts';
-import { lendCopies } from './lent-copies.ts';
+import { lendingMethods } from './lent-copies.ts';
 
 /** How full a memtable is when the memory of the last flushed one is prepared for the next. */
 const DROP_FLUSHED_PART = 3 / 4;
@@ -133,7 +133,7 @@ export class Engine implements Store {
 
   private constructor(env: EngineOpen, options: EngineOptions, opened: OpenedStore) {
     const { wal, manifest, generations } = opened;
-    if (loans.areOverwritten) lendCopies(this, env.timers);
+    if (loans.areOverwritten) Object.assign(this, lendingMethods(this, env.timers));
     this.#env = env;
     this.#options = options;
     this.#secret = opened.secret;

@@ -17,19 +17,21 @@ interface Loan {
   readonly copy: Uint8Array;
 }
 
-/** Replaces the store's methods, so that the ordinary ones need not ask for the mode. */
-export function lendCopies(store: Store, timers: Timers): void {
+/** Returns the methods that the store takes at its construction, so that the ordinary ones need not ask for the mode. */
+export function lendingMethods(store: Store, timers: Timers): Partial<Store> {
   const [get, getAt, cursor] = [store.get.bind(store), store.getAt.bind(store), store.cursor.bind(store)];
   const [write, keepFound] = [store.write.bind(store), store.keepFound.bind(store)];
   const values = new FoundValues(timers);
-  store.get = (key, length, found, headerOnly) => values.lend(get(key, length, found, headerOnly), found);
-  store.getAt = (at, key, length, found, headerOnly) => values.lend(getAt(at, key, length, found, headerOnly), found);
-  store.cursor = (options) => new LendingCursor(cursor(options));
-  store.keepFound = () => values.keep(keepFound());
-  store.write = (batch, frees) => {
-    const sequence = write(batch, frees);
-    if (batch instanceof WriteBatch && batch.replacingCount > 0) values.refresh();
-    return sequence;
+  return {
+    get: (key, length, found, headerOnly) => values.lend(get(key, length, found, headerOnly), found),
+    getAt: (at, key, length, found, headerOnly) => values.lend(getAt(at, key, length, found, headerOnly), found),
+    cursor: (options) => new LendingCursor(cursor(options)),
+    keepFound: () => values.keep(keepFound()),
+    write(batch, frees) {
+      const sequence = write(batch, frees);
+      if (batch instanceof WriteBatch && batch.replacingCount > 0) values.refresh();
+      return sequence;
+    },
   };
 }
 

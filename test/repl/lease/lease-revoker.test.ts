@@ -16,7 +16,7 @@ function idleDeps(healthy: readonly number[]): Omit<RevokerDeps, 'change'> {
       self: 1,
       replicas: () => ({ current: [1, 2, 3], incoming: [] }),
       isLate: () => false,
-      isHealthy: (id) => healthy.includes(id),
+      isHealthy: (id) => id === 1 || healthy.includes(id),
     },
     abstaining: new Set(),
     nowMs: () => 0,
@@ -62,6 +62,10 @@ void test('it gives up once its own replica has accepted the journal of a new le
 
 void test('not while that is out of reach', async () => {
   assert.deepEqual(new Set(await steps([2])), new Set([false]));
+});
+
+void test('a node that reaches no majority does not begin', async () => {
+  assert.deepEqual(await steps([]), []);
 });
 
 void test('it makes no further write once its closing of the journal is chosen', async () => {
