@@ -36,7 +36,11 @@ function onThreeNodes(file: string, variable: string): Step {
   return { ...testStep(file, { [variable]: '3' }), name: `${file} on three nodes` };
 }
 
-export const COMPAT_ON_THREE_NODES = onThreeNodes('redis-compat-tests/compat.test', 'KVORUM_TEST_NODES');
+/** BGSAVE runs at a low priority, so a second busy cluster can starve it. */
+export const COMPAT_ON_THREE_NODES: Step = {
+  ...onThreeNodes('redis-compat-tests/compat.test', 'KVORUM_TEST_NODES'),
+  lane: 'alone',
+};
 
 const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
 
