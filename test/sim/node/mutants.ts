@@ -558,10 +558,10 @@ export const mutants = {
   waitsForWriter: {
     why: 'changes go on being sent to the writer of a journal, which declines them',
     file: 'repl/lease/leases.js',
-    find: 'if (this.leaseholderOf(slot) === member)',
+    find: 'if (this.leaseholderOf(slot) === member &&',
     // Otherwise the restarted writer is late, and is sent nothing to decline.
     also: { file: 'cluster/peer-delays.js', find: 'this.behind = names;', replace: ';' },
-    replace: 'if (member < 0)',
+    replace: 'if (member < 0 &&',
     nodes: 3,
     swarm: {},
     schedule: 'restartedWriter',
