@@ -32,7 +32,7 @@
  * version is durable.
  */
 
-import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { FinalRefusal, NeedsWhole, TemporaryRefusal } from './replica-message.ts';
 import type { PromiseTable } from './promise-table.ts';
 import { compareVersions, equalVersions, maxVersion, type Version } from '../../keyspace/versions/version.ts';
@@ -114,6 +114,19 @@ export class Acceptor {
       return { kind: 'conflict', max: maxVersion(this.promises.of(row), held), held };
     }
     if (base !== undefined && !this.hasBase(base, held)) return NEED;
+    if (!this.clock.observe(next.stamp)) return AHEAD;
+    this.promises.raise(row, next);
+    return APPLY;
+  }
+
+  /**
+   * Decides on an ACCEPT of a slot-wide register whose new state affects no row, so that the promises for single rows do
+   * not count. Otherwise a busy key would outbid every such write between its two phases.
+   */
+  acceptAlone(row: RowName, ballot: Version, next: Version, held: Version): AcceptVerdict {
+    const verdict = this.accept(row, ballot, next, held);
+    if (verdict.kind !== 'conflict' || compareVersions(ballot, held) <= 0) return verdict;
+    if (compareVersions(this.promises.ofSlot(slotOfRow(row)), ballot) > 0) return verdict;
     if (!this.clock.observe(next.stamp)) return AHEAD;
     this.promises.raise(row, next);
     return APPLY;

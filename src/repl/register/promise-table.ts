@@ -74,8 +74,13 @@ export class PromiseTable {
     const slot = slotOfRow(row);
     if (speaksForSlot(row)) return this.highestIn(slot);
     const own = this.ownOf(this.rows.find(row));
-    const general = maxVersion(this.promisedBefore, versionAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR));
+    const general = this.ofSlot(slot);
     return own === undefined ? general : maxVersion(own, general);
+  }
+
+  /** Returns the promise that applies to all rows of the slot. It includes every promise for a slot-wide register. */
+  ofSlot(slot: number): Version {
+    return maxVersion(this.promisedBefore, versionAt(this.slots, slot * SLOT_FIELDS + slotField.FLOOR));
   }
 
   /** Whether the row's promise is higher than the ballot. Unlike `of`, this allocates nothing for an ordinary row. */

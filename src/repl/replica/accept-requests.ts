@@ -11,7 +11,7 @@ import type { Store } from '../../engine/store.ts';
 import { lookup } from '../../engine/store.ts';
 import { decodeJournal } from './journal-state.ts';
 import type { ReplicaJournals } from './replica-journals.ts';
-import type { Acceptor } from '../register/acceptor.ts';
+import type { Acceptor, AcceptVerdict } from '../register/acceptor.ts';
 import { isJournalRow, isMarkRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -69,7 +69,7 @@ export class AcceptRequests {
       return;
     }
     if (deferred.forEngine(request, epoch, answer, group)) return;
-    const { row, ballot, next, value, builtOn } = request;
+    const { row, ballot, value, builtOn } = request;
     // The state is decoded before the acceptor runs, so that a malformed request fails without changing the row's
     // promise.
     const state = value === undefined ? undefined : decodeRowState(value);
@@ -84,7 +84,7 @@ export class AcceptRequests {
     if (base !== undefined) copies?.note(row, ballot, value as Uint8Array);
     const isBaseLost = base !== undefined && equalVersions(base, rows.floor) && !rows.takesDelta();
     const refusal = builtOn === undefined ? undefined : acceptor.refuseDirect(row, ballot, builtOn, rows.held);
-    const verdict = refusal ?? (isBaseLost ? NEED : acceptor.accept(row, ballot, next, rows.floor, base));
+    const verdict = refusal ?? (isBaseLost ? NEED : this.decide(request, base));
     switch (verdict.kind) {
       case 'need':
         this.acceptCopied(request, state as RowState, epoch, answer, group);
@@ -103,6 +103,13 @@ export class AcceptRequests {
       default:
         answer(verdict);
     }
+  }
+
+  private decide({ row, ballot, next, value }: AcceptRequest<Uint8Array>, base: Version | undefined): AcceptVerdict {
+    const { acceptor, journals, rows } = this.options;
+    const staysClosed = isJournalRow(row) && journals.isFree(slotOfRow(row)) && decodeJournal(value)?.isOpen !== true;
+    if (staysClosed) return acceptor.acceptAlone(row, ballot, next, rows.floor);
+    return acceptor.accept(row, ballot, next, rows.floor, base);
   }
 
   /** Serves an ACCEPT of a claimed row, which waits for nothing. Returns undefined if the row is not in memory. */

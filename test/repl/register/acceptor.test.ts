@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { Acceptor, type AcceptVerdict } from '../../../src/repl/register/acceptor.ts';
+import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
 import { PromiseTable } from '../../../src/repl/register/promise-table.ts';
 import {
   ceilingVersion,
@@ -147,4 +148,17 @@ void test('versions in bytes are in the order of versions', () => {
       assert.equal(Math.sign(order), Math.sign(compareVersions(a, b)));
     }),
   );
+});
+
+void test('a slot-wide state that affects no row is outbid by its own register, but not by the rows', () => {
+  const acceptor = newAcceptor();
+  const journal = journalRowOf(5);
+  acceptor.prepare(journal, at(6), at(1));
+  acceptor.prepare(ROW, at(9), at(1));
+  assert.deepEqual(acceptor.accept(journal, at(6), at(7), at(1)), conflict(at(9), at(1)));
+  assert.deepEqual(acceptor.acceptAlone(journal, at(6), at(7), at(1)), { kind: 'apply' });
+  assert.equal(acceptor.acceptAlone(journal, at(6, 2), at(7), at(6)).kind, 'conflict', 'the next ballot is promised');
+  assert.equal(acceptor.acceptAlone(journal, at(7), at(8), at(8)).kind, 'conflict', 'a newer version is held');
+  acceptor.prepare(journal, at(10), at(6));
+  assert.equal(acceptor.acceptAlone(journal, at(7), at(8), at(6)).kind, 'conflict');
 });
