@@ -240,8 +240,9 @@ export class ForwardedChange implements DirectTask {
     const { deps, locked, long } = this;
     if (outcome.kind === 'uncertain' && this.runs !== undefined) void this.publishIfApplied(this.runs);
     // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
-    // uncertain. So this node declines the request, and the client's node sends it elsewhere.
-    if (outcome.kind === 'uncertain' && !this.hasChanged) this.end(NOT_BEGUN);
+    // uncertain. The client's node sends it again. If it were declined, it would make the next replica a rival proposer.
+    if (outcome.kind === 'uncertain' && !this.hasChanged)
+      this.end(this.tracked === undefined ? NOT_BEGUN : deps.postponement());
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
     else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);

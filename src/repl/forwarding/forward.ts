@@ -285,11 +285,20 @@ export class Forwarder implements Asker<Underway> {
     const stamp = decodePostponed(payload);
     if (stamp !== undefined) {
       this.remove(change);
-      this.outcomes?.postponed(change.target, stamp);
+      this.outcomes?.postponed(change.target, stamp, change.tracking);
       change.postponed++;
-      this.sendAgain(change, this.view.isLate(change.target) ? undefined : change.target);
+      this.sendAgain(change, this.keepsTarget(change) ? change.target : undefined);
     } else if (payload[0] === UNCERTAIN[0] && change.task.recovery !== undefined) this.giveUp(change);
     else this.handAnswer(change, payload);
+  }
+
+  /**
+   * Whether a postponed request goes to the same node again. A transaction may have gone there for the sake of its other
+   * keys. Any other write returns to its coordinator, with which a second proposer would only duel.
+   */
+  private keepsTarget({ task, target, row, declined }: Underway): boolean {
+    if (task.recovery !== 'transaction' || declined !== undefined || this.view.isLate(target)) return false;
+    return this.leases?.leaseholderOf(slotOfRow(row)) === undefined;
   }
 
   private handAnswer(change: Underway, payload: Uint8Array, start = 0): void {

@@ -240,9 +240,10 @@ export class Outcomes {
    * Records that `target` has returned a request without running it. `stamp` is the target's newest HLC timestamp,
    * which shows how far its clock is ahead.
    */
-  postponed(target: MemberId, stamp: number): void {
+  postponed(target: MemberId, stamp: number, tracking: Tracking | undefined): void {
     this.counts.forwardsPostponed++;
-    this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
+    // A longer window would not help a request that was put off for another reason, and would delay hedges.
+    if (stamp > (tracking?.expiry ?? 0)) this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
   }
 
   /** Whether every write leaves an edge. Otherwise a hedge could make a write uncertain that would have been answered. */

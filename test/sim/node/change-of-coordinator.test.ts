@@ -1,23 +1,22 @@
 /** The writes of a busy key pass from one proposer to another without errors. */
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { HandlerRunner } from '../../../src/repl/coordinator/handler-runner.ts';
 import { must } from '../../../src/util/assert.ts';
 import { chosenPatterns } from '../../bench/patterns/all-patterns.ts';
 import { type Player, PLAYERS, times } from '../../bench/patterns/pattern.ts';
 import { Rig } from '../cost/rig.ts';
+import { clusterOf } from './inside-repair.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async ({
-  mock,
-}) => {
+void test('when a wide lease ends, its holder does not compete with the coordinator of a busy stream', async (t) => {
   const rig = await Rig.open({ nodes: 3, replicas: 3 });
   const { stage } = rig;
   const { fill, step } = must(new Map(chosenPatterns(undefined)).get('stream-group'), 'the pattern exists');
   const holder = stage.replicasOf('events')[1] as number;
-  const runs = mock.method(HandlerRunner.prototype, 'run').mock;
+  const runs = t.mock.method(HandlerRunner.prototype, 'run').mock;
   await rig.run(async () => {
     const players = await Promise.all(
       times(PLAYERS, async (me): Promise<Player> => ({ redis: await rig.connect(me % 3, 'text'), me, any: () => 0 })),
@@ -51,4 +50,15 @@ scenario('a coordinator that was overtaken finds out the outcome of its own XACK
   await stage.ask(other, 'XADD', 'events', '2-1', 'field', 'value');
   stage.network.mendAll();
   assert.equal(await stage.loop.settle(acknowledged), ':1');
+});
+
+scenario('a forwarded write that was overtaken before it ran returns to its coordinator', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, isDirect: false })).withFastDisks();
+  const [first, , origin] = stage.replicasOf('count') as [number, number, number];
+  assert.equal(await stage.ask(origin, 'INCR', 'count'), ':1');
+  const { coordinator } = clusterOf(must(stage.machines[first], 'a machine'));
+  const submits = mock.method(coordinator, 'submit').mock;
+  submits.mockImplementationOnce((_row, task) => task.done({ kind: 'uncertain' }));
+  assert.equal(await stage.ask(origin, 'INCR', 'count'), ':2');
+  assert.equal(submits.callCount(), 2);
 });
