@@ -58,6 +58,7 @@ export interface LocalTransactionOptions {
    */
   readonly told: ServedTransaction | undefined;
   readonly lacked: TransactionRun['lacked'];
+  readonly isLeased: TransactionRun['isLeased'];
   /** Whether the transaction may fetch and upload values that are too large for one message (large-values.ts). */
   readonly isInParts: boolean;
   /** See `Request` in transaction-runner.ts. */
@@ -134,7 +135,7 @@ export class LocalTransaction {
   }
 
   private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, roaming, calls, told, lacked, isOptional, hasExec } = this.options;
+    const { deps, roaming, calls, told, lacked, isLeased, isOptional, hasExec } = this.options;
     const { seemsToRead, deadlineMs } = this;
     this.journaled = undefined;
     this.setUsesLocks(false);
@@ -143,6 +144,7 @@ export class LocalTransaction {
       locked: (row, version) => this.versions.set(row, version),
       deadlineMs,
       lacked,
+      isLeased,
       inParts: this.transfers,
       plainWrites: seemsToRead ? 0 : isOptional && !hasExec ? plainWritesOf(calls) : undefined,
       mayEndAsRead: seemsToRead ? () => told?.isTracked !== true || areTraces(this.last.notes) : undefined,

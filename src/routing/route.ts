@@ -137,15 +137,14 @@ export const FLUSH_MARKER: Route<'flush-marker'> = {
 export function route(write: Write, view: RouteView): Route {
   if (write.kind === 'transaction') {
     const { rows, missingRow } = write;
-    const leaseholder = commonLeaseholder(rows, view);
     if (missingRow !== undefined)
       return twoPhase(
         view,
         view.coordinatorOf(slotOfRow(missingRow)),
         'that node has a large collection that it needs',
       );
-    if (leaseholder !== undefined && (write.isForwardable || leaseholder === view.self))
-      return leased(view, leaseholder, 'one node holds a lease on all its keys');
+    const leaseholder = leaseholderFor(write, view);
+    if (leaseholder !== undefined) return leased(view, leaseholder, 'one node holds a lease on all its keys');
     if (!write.isForwardable) return twoPhase(view, view.self, 'it cannot be forwarded');
     const slot = commonSlot(rows);
     if (slot !== undefined) return twoPhase(view, view.coordinatorOf(slot), 'all its keys are in one slot');
@@ -220,14 +219,19 @@ function spanOf({ starts, ends, count }: Args): number {
   return (ends[count - 1] as number) - (starts[0] as number);
 }
 
-function commonLeaseholder(rows: readonly RowName[], view: RouteView): MemberId | undefined {
+/** Returns the node that can run the transaction under a lease, if there is one. */
+export function leaseholderFor(
+  { rows, isForwardable, missingRow }: TransactionWrite,
+  view: RouteView,
+): MemberId | undefined {
+  if (missingRow !== undefined) return undefined;
   let common: MemberId | undefined;
   for (const row of rows) {
     const leaseholder = view.leaseholderOf(slotOfRow(row));
     if (leaseholder === undefined || (common ?? leaseholder) !== leaseholder) return undefined;
     common = leaseholder;
   }
-  return common;
+  return isForwardable || common === view.self ? common : undefined;
 }
 
 function commonSlot(rows: readonly RowName[]): number | undefined {

@@ -46,7 +46,7 @@ import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
 import { ServedTransaction } from './served-transaction.ts';
 import type { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { route, type TransactionWrite } from './route.ts';
+import { leaseholderFor, route, type TransactionWrite } from './route.ts';
 import { UNKNOWN_COMMAND } from '../repl/forwarding/forward.ts';
 
 export const NO_MARKS: readonly RowMark[] = [];
@@ -87,6 +87,9 @@ interface Transacted extends TransactionReply {
   /** Whether the request's deadline was put off. */
   readonly hadMoreTime?: boolean;
 }
+
+/** The transaction has had no effect, and is routed again because a lease has opened. No client gets this. */
+const LEASED: Transacted = { reply: null, written: NOTHING };
 
 export class TransactionRunner {
   private readonly runs: SeveralRowsDeps;
@@ -175,11 +178,22 @@ export class TransactionRunner {
    * two-phase commit otherwise (`Transactions.run`).
    */
   private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
-    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
     const { forwardTo } = route(write, this.runs.routeView);
-    if (forwardTo === undefined)
-      return this.transactHere(client, rows, calls, deadlineMs, { lacked, isOptional, hasExec });
-    return this.forward(forwardTo, write.missingRow ?? firstRowOf(rows), request);
+    return forwardTo === undefined ? this.runHere(write, request, lacked) : this.forward(forwardTo, write, request);
+  }
+
+  private async runHere(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
+    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
+    const isLeased = this.watchForLease(write, deadlineMs);
+    const done = await this.transactHere(client, rows, calls, deadlineMs, { lacked, isLeased, isOptional, hasExec });
+    return done === LEASED ? await this.followRoute(write, request, lacked) : done;
+  }
+
+  /** A transaction that takes locks although its keys are leased already has been turned down by that lease. */
+  private watchForLease(write: TransactionWrite, deadlineMs: number): TransactionRun['isLeased'] {
+    const { routeView, coordinator } = this.runs;
+    if (leaseholderFor(write, routeView) !== undefined) return undefined;
+    return () => leaseholderFor(write, routeView) !== undefined && coordinator.nowMs() < deadlineMs;
   }
 
   /**
@@ -212,10 +226,11 @@ export class TransactionRunner {
 
   /**
    * Forwards the transaction to `target`. If `target` does not start it, the forwarder tries the other replicas of
-   * `row`.
+   * its first key, or of the collection that it needs.
    */
-  private forward(target: MemberId, row: RowName, request: Request): Promise<TransactionReply> {
+  private forward(target: MemberId, write: TransactionWrite, request: Request): Promise<TransactionReply> {
     const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
+    const row = write.missingRow ?? firstRowOf(rows);
     const { forwarder, coordinator } = this.runs;
     const commands = this.sent.callsFor(target, calls);
     const leftMs = deadlineMs - coordinator.nowMs();
@@ -250,7 +265,7 @@ export class TransactionRunner {
             return;
           }
           if (isMissing || isUnread) {
-            resolve(this.forward(target, row, request));
+            resolve(this.forward(target, write, request));
             return;
           }
           this.sent.ran(target, calls, done.reply);
@@ -261,7 +276,7 @@ export class TransactionRunner {
         }
       };
       const runHere = (): void => {
-        this.transactHere(client, rows, calls, deadlineMs, { isOptional, hasExec }).then(resolve, reject);
+        this.runHere(write, request).then(resolve, reject);
       };
       const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
       forwarder.forward(target, row, payload, task, deadlineMs);
@@ -294,7 +309,12 @@ export class TransactionRunner {
     const run = async (): Promise<void> => {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
-      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isOptional, hasExec });
+      const isLeased = tracked && this.watchForLease(transactionWrite(standIn, rows, calls), deadlineMs);
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isLeased, isOptional, hasExec });
+      if (done === LEASED) {
+        told.postpone();
+        return;
+      }
       // The notice goes first, so that the sender has it before its client sends the next transaction.
       if (told.usesLocks && tracked !== undefined) this.runs.transactions.redirect(tracked.origin, [...rows.keys()]);
       told.end(done);
@@ -311,7 +331,14 @@ export class TransactionRunner {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    { told, lacked, isInParts = false, isOptional = false, hasExec = false }: Partial<LocalTransactionOptions>,
+    {
+      told,
+      lacked,
+      isLeased,
+      isInParts = false,
+      isOptional = false,
+      hasExec = false,
+    }: Partial<LocalTransactionOptions>,
   ): Promise<Transacted> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
@@ -324,6 +351,7 @@ export class TransactionRunner {
       deadlineMs,
       told,
       lacked: isOptional ? () => undefined : lacked,
+      isLeased,
       isInParts,
       isOptional,
       hasExec,
@@ -340,6 +368,8 @@ export class TransactionRunner {
         this.server.keyspace.changes += local.last.changed.size;
         this.server.notify.publish(local.last.notes);
         return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
+      case 'leased':
+        return LEASED;
       case 'stale':
         return { reply: NULL_ARRAY, written: NOTHING };
       case 'rows':

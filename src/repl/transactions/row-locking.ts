@@ -113,6 +113,8 @@ export interface Wanted {
    * It calls the callback with the collection's row instead, and locking fails with `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
+  /** Once this returns true, the transaction asks for no further lock, and locking fails with `aborted`. */
+  readonly isLeased?: (() => boolean) | undefined;
 }
 
 /**
@@ -229,6 +231,7 @@ export class RowLocking {
     const locked = new LockedRows(wanted);
     let done = 0;
     while (done < names.length) {
+      if (done > 0 && wanted.isLeased?.() === true) return 'aborted';
       const waitsAt = done === 0 ? this.rowToWaitFor(names) : -1;
       const batch = waitsAt < 0 ? names.slice(done) : names.slice(0, waitsAt + 1);
       const count = await this.lockBatch(batch, waitsAt >= 0, wanted, locked);
@@ -371,6 +374,7 @@ export class RowLocking {
     const { lock, marks, deadlineMs } = wanted;
     let holder = waited;
     for (;;) {
+      if (wanted.isLeased?.() === true) return 'aborted';
       if (holder !== undefined) {
         const resolution = await this.resolveLock(row, holder, deadlineMs);
         if (deps.nowMs() >= deadlineMs) return 'no-quorum';

@@ -78,6 +78,7 @@ export class TransactionBatch {
       // miss that a watched key was created and deleted in between.
       scouts: members.some((member) => member.scouts === true) && !members.some(hasMarks),
       locked: (row, version) => this.versions.set(row, version),
+      isLeased: () => members.some((member) => member.isLeased?.() === true),
       committed: () => (this.isCommitted = true),
       // A transaction that sets `lacked` does not want large collections to be fetched, so its batch must not fetch
       // them either. If this node lacks one, the batch fails. Each transaction then runs alone, with its own callback.
@@ -171,6 +172,8 @@ export class TransactionBatch {
         return hasRun ? outcome : 'alone';
       case 'overloaded':
         return outcome;
+      case 'leased':
+        return member.isLeased?.() === true ? outcome : 'next';
       case 'no-quorum':
         // The batch's deadline is the earliest of its transactions. If that deadline has passed, this transaction may
         // still have time to join the next batch.

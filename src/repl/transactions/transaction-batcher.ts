@@ -154,7 +154,7 @@ export class TransactionBatcher<Locks> {
   private async follow({ batch, size, startMs, ended }: Predecessor, entry: Gathering<Waiting>): Promise<void> {
     const { committer, deps } = this;
     await entry.reachFront();
-    if (!batch.isCommitted) {
+    if (!batch.isCommitted || batch.run.isLeased?.() === true) {
       this.begin(entry.close(), entry);
       return;
     }

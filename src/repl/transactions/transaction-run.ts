@@ -70,6 +70,11 @@ export interface TransactionRun {
    */
   hasExpired?(): boolean;
   /**
+   * Whether a lease on all its rows has opened since the transaction was routed. It then ends as `leased` instead of
+   * taking further locks, each of which would hold up the transactions under the lease for several rounds.
+   */
+  readonly isLeased?: (() => boolean) | undefined;
+  /**
    * Called just before the writes of the last run of `body` are committed under this lock. If the result is false, the
    * attempt is aborted and `body` runs again.
    */
@@ -109,6 +114,7 @@ export type Lacking = { readonly missed: ReadonlySet<RowName> } | { readonly loa
  * - `rows`: the commands kept asking for more rows, round after round.
  * - `too-many`: the transaction needs more than MAX_ROWS rows.
  * - `too-large`: a collection is too large to be sent to this node.
+ * - `leased`: the transaction should be routed again (`isLeased`).
  */
 export type TransactionOutcome =
   | 'committed'
@@ -118,7 +124,8 @@ export type TransactionOutcome =
   | 'uncertain'
   | 'rows'
   | 'too-many'
-  | 'too-large';
+  | 'too-large'
+  | 'leased';
 
 /** Runs transactions under a lease, without locks (lease/leases.ts). */
 export interface LeasedTransactions {

@@ -251,6 +251,10 @@ export class Transactions {
     for (let round = 0; round < MAX_ROUNDS;) {
       ticket ??= await this.batcher.enter([...rows.keys()], transaction.deadlineMs);
       if (ticket === undefined) return 'no-quorum';
+      if (inherited === undefined && transaction.isLeased?.() === true) {
+        ticket.leave();
+        return 'leased';
+      }
       const known = { ...transaction, rows, declared: transaction.rows, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
       // An attempt without rows does not run the commands, so it would report a commit that has no replies.
@@ -270,7 +274,7 @@ export class Transactions {
       else if (deps.nowMs() >= transaction.deadlineMs || transaction.hasExpired?.() === true) {
         ticket.leave();
         return 'no-quorum';
-      } else {
+      } else if (transaction.isLeased?.() !== true) {
         lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, transaction.deadlineMs - deps.nowMs());
         await deps.sleep(this.waitMs());
       }
@@ -333,7 +337,7 @@ export class Transactions {
     ahead: LockedAhead | undefined,
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
     const { deps } = this;
-    const { rows, inParts } = known;
+    const { rows, inParts, lacked, isLeased } = known;
     let { deadlineMs } = known;
     const leave = (): void => known.ticket.leave();
     const names = [...rows.keys()].sort(compareNames);
@@ -363,7 +367,7 @@ export class Transactions {
       await this.waitBriefly(this.unlock(locked, lock, record));
       return outcome;
     };
-    let wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked: known.lacked };
+    let wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked, isLeased };
     // These reads share a round trip with `mayCommit`.
     const isConfirmed = ahead && this.locking.areStillLocked(inherited, wanted);
     const held = await (ahead ? this.locking.lockRest(names, wanted, ahead.held) : this.locking.lockAll(names, wanted));

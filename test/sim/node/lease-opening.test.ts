@@ -9,7 +9,7 @@ import { clusterOf } from './inside-repair.ts';
 import { partsOf, rowOf, transactionsOf } from './inside.ts';
 import { LeaseLoad } from './lease-load.ts';
 import { scenario } from './scenario.ts';
-import { journalRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { leasesModule } from '../../../src/wiring/leases.ts';
 
 const partsAt = ({ stage }: LeaseLoad, node: number) => clusterOf(must(stage.machines[node], 'a machine'));
@@ -113,4 +113,34 @@ scenario('a lease opens as soon as the writes in progress at a replica have ende
   await load.stage.ask(0, 'SET', 'busy', '1');
   write();
   assert.deepEqual(await leasesAfter(load, thresholds.wide, [1]), [1]);
+});
+
+scenario('a transaction that is aborted again and again moves to a lease that has opened meanwhile', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const world = transactionsOf(must(stage.machines[0]?.node, 'it serves'));
+  const change = world.change.bind(world);
+  const losingLocks: typeof change = (row, op, deadlineMs) =>
+    op.kind === 'lock' ? Promise.resolve({ kind: 'uncertain' }) : change(row, op, deadlineMs);
+  mock.method(world, 'change', losingLocks);
+  const reply = stage.beginAll(0, [['MULTI'], ['INCR', 'x'], ['INCR', 'y'], ['EXEC']]);
+  await load.lease(1);
+  assert.equal(await stage.loop.settle(reply), '[:1 :1]');
+});
+
+scenario('the writes of a busy key do not outbid a fence of the closed journal of its slot', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const [first] = stage.replicasOf('busy') as [number];
+  const { coordinator } = partsAt(load, first);
+  const write = (): void => coordinator.repairByNoOpWrite(rowOf('busy'), write);
+  await stage.ask(first, 'SET', 'busy', '1');
+  write();
+  const world = transactionsOf(must(stage.machines[first]?.node, 'it serves'));
+  for (let i = 0; i < 20; i++) {
+    await stage.loop.advance(20.3);
+    const startMs = stage.nowMs;
+    await stage.loop.settle(world.writeNothing(journalRowOf(slotOfRow(rowOf('busy'))), world.nowMs() + 1_000));
+    assert.ok(stage.nowMs - startMs < 12, `the fence took ${stage.nowMs - startMs} ms`);
+  }
 });
