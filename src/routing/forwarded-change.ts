@@ -19,7 +19,7 @@ import { MAX_RECEIPT_REPLY_BYTES } from '../repl/lineage/edge.ts';
 import type { Forwarder } from '../repl/forwarding/forward.ts';
 import { type OwnRun, withRun } from '../repl/forwarding/own-runs.ts';
 import type { RunReceipt } from '../repl/lineage/edge-recorder.ts';
-import { mayRunAt, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
+import { encodePostponed, mayRunAt, NOT_EXPIRED, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { isDelta, isLockedState } from '../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
@@ -242,7 +242,7 @@ export class ForwardedChange implements DirectTask {
     // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
     // uncertain. The client's node sends it again. If it were declined, it would make the next replica a rival proposer.
     if (outcome.kind === 'uncertain' && !this.hasChanged)
-      this.end(this.tracked === undefined ? NOT_BEGUN : deps.postponement());
+      this.end(this.tracked === undefined ? NOT_BEGUN : encodePostponed(NOT_EXPIRED));
     else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
     else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);

@@ -106,8 +106,8 @@ export class ServedTransaction {
   }
 
   /** Answers that the transaction has had no effect, and that the client's node should send it again. */
-  postpone(): void {
-    this.asked.end(encodePostponed(this.options.coordinator.newestStamp));
+  postpone(stamp = this.options.coordinator.newestStamp): void {
+    this.asked.end(encodePostponed(stamp));
   }
 
   end(done: TransactionReply): void {

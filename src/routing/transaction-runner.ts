@@ -7,7 +7,7 @@ import type { Answer } from '../cluster/bus.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { type Level, levelText } from '../repl/coordinator/level.ts';
-import type { TrackedRequest } from '../repl/forwarding/tracked-request.ts';
+import { NOT_EXPIRED, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import type { TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
@@ -312,7 +312,7 @@ export class TransactionRunner {
       const isLeased = tracked && this.watchForLease(transactionWrite(standIn, rows, calls), deadlineMs);
       const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isLeased, isOptional, hasExec });
       if (done === LEASED) {
-        told.postpone();
+        told.postpone(NOT_EXPIRED);
         return;
       }
       // The notice goes first, so that the sender has it before its client sends the next transaction.

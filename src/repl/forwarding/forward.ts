@@ -285,7 +285,7 @@ export class Forwarder implements Asker<Underway> {
     const stamp = decodePostponed(payload);
     if (stamp !== undefined) {
       this.remove(change);
-      this.outcomes?.postponed(change.target, stamp, change.tracking);
+      this.outcomes?.postponed(change.target, stamp);
       change.postponed++;
       this.sendAgain(change, this.keepsTarget(change) ? change.target : undefined);
     } else if (payload[0] === UNCERTAIN[0] && change.task.recovery !== undefined) this.giveUp(change);

@@ -34,7 +34,7 @@ import { type EdgeQuery, readQuery, writeQuery } from '../lineage/edge-log.ts';
 import { EdgeRecorder } from '../lineage/edge-recorder.ts';
 import { listOfRuns, type OwnRun } from './own-runs.ts';
 import { type Fence, type Outcome, OutcomeFinder } from './outcome-finder.ts';
-import { NO_ANCHOR, type TrackedRequest } from './tracked-request.ts';
+import { NO_ANCHOR, NOT_EXPIRED, type TrackedRequest } from './tracked-request.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -240,10 +240,9 @@ export class Outcomes {
    * Records that `target` has returned a request without running it. `stamp` is the target's newest HLC timestamp,
    * which shows how far its clock is ahead.
    */
-  postponed(target: MemberId, stamp: number, tracking: Tracking | undefined): void {
+  postponed(target: MemberId, stamp: number): void {
     this.counts.forwardsPostponed++;
-    // A longer window would not help a request that was put off for another reason, and would delay hedges.
-    if (stamp > (tracking?.expiry ?? 0)) this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
+    if (stamp !== NOT_EXPIRED) this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
   }
 
   /** Whether every write leaves an edge. Otherwise a hedge could make a write uncertain that would have been answered. */

@@ -4,7 +4,7 @@
  *
  * ```
  * request     u8 format (6) | u32 origin | u64 id | u64 expiry | u16 anchor | the forwarded request
- * postponed   u8 7 | u64 the newest stamp of the answering node          an answer: nothing happened
+ * postponed   u8 7 | u64 the newest stamp of the answering node, or 0    an answer: nothing happened
  * ```
  *
  * Id and expiry are stamps of the hybrid logical clock. The request may be proposed only under a modification version
@@ -82,3 +82,6 @@ export function encodePostponed(newestStamp: number): Uint8Array {
 export function decodePostponed(answer: Uint8Array): number | undefined {
   return answer[0] === POSTPONED && answer.length === POSTPONED_BYTES ? readStamp(answer, 1) : undefined;
 }
+
+/** The stamp in the postponement of a request that a longer window would not have helped. */
+export const NOT_EXPIRED = 0;
