@@ -21,7 +21,7 @@
  */
 
 import { retryMs } from '../../background/retry.ts';
-import { must } from '../../util/assert.ts';
+import { assert, must } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { InFlight } from './in-flight.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -156,6 +156,7 @@ export class ReadWork<V> {
   least = ZERO_VERSION;
   askedAgain = 0;
   waits = 0;
+  isAnswered = false;
 
   constructor(
     { id, row, deadlineMs, byReference = false, own }: Extract<ReadEvent<V>, { kind: 'start' }>,
@@ -465,6 +466,7 @@ export class ReadCore<V> {
   }
 
   private ask(work: ReadWork<V>, to: MemberId): void {
+    assert((work.awaited & work.tally.bitOf(to)) === 0, 'a read has one request at a time in flight to a replica');
     work.awaited |= work.tally.bitOf(to);
     const digest = (work.digests & work.tally.bitOf(to)) !== 0;
     const { row, byReference } = work;
@@ -476,6 +478,8 @@ export class ReadCore<V> {
   }
 
   private finish(work: ReadWork<V>, effect: ReadEffect<V>): void {
+    assert(!work.isAnswered, 'a read is answered once');
+    work.isAnswered = true;
     this.attempts.delete(work.attempt);
     this.emit(effect);
   }
@@ -510,5 +514,6 @@ function firstRound(tally: Tally, ranked: readonly MemberId[]): FirstRound {
   // At least one member of every possible quorum must send the row's state, not just its version. The first replica
   // always does. If the others form a quorum without it, the last replica must send the state too.
   const digests = tally.isQuorum(mask & ~firstBit) ? mask & ~firstBit & ~lastBit : mask & ~firstBit;
+  assert(!tally.isQuorum(digests), 'every quorum of answers includes the state');
   return { members: ranked.slice(0, first), digests };
 }

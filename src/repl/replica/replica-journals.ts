@@ -27,7 +27,7 @@
  *   of that write.
  */
 
-import { must } from '../../util/assert.ts';
+import { assert, must } from '../../util/assert.ts';
 import { type Bytes, latin1 } from '../../util/bytes.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
@@ -459,6 +459,7 @@ export class ReplicaJournals implements RowListener {
    * `DamagedError`.
    */
   prepare(slot: number, journal: Journal | undefined, votesOn: (slot: number) => boolean): Blocker | undefined {
+    assert(this.states[slot] !== slotState.UNKNOWN, 'a stored entry is read before a new state replaces it');
     const open = this.open.get(slot);
     const pending = open?.pending;
     let isHeld = false;
@@ -494,6 +495,7 @@ export class ReplicaJournals implements RowListener {
   }
 
   private resolve(open: Open, written: Entry): void {
+    assert(written.writes === open.pending?.writes, 'only the pending entry is written to the rows');
     open.pending = undefined;
     open.written = written.version;
     this.watcher.provider?.onUpdated(open.home);
@@ -664,6 +666,7 @@ export class ReplicaJournals implements RowListener {
    * afterwards.
    */
   writing<T>(write: () => T): T {
+    assert(!this.isWriting, 'one journal is stored at a time');
     this.isWriting = true;
     try {
       return write();

@@ -45,6 +45,7 @@
 
 import { Lifetime } from '../../background/lifetime.ts';
 import { Backoff, retryMs } from '../../background/retry.ts';
+import { assert } from '../../util/assert.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -395,6 +396,7 @@ export class Transactions {
           throw thrown;
         }
       }
+      assert(held.states.size >= rows.size, 'a run counts only while all known rows are locked');
       const { result, needed } = ran;
       if ('load' in result || held.remote?.isIncomplete === true) {
         ran = undefined;
@@ -491,6 +493,8 @@ export class Transactions {
     writes: Writes,
     deadlineMs: number,
   ): Promise<TransactionOutcome | 'aborted'> {
+    assert(record.isInUse, 'a transaction keeps its record until it has ended');
+    assert(record.slot === lock.slot && record.number === lock.lane, 'the locks name the record that decides');
     const proposed = await this.deps.change(
       transactionRecordRow(lock),
       { kind: 'decide', lock, decision: { kind: 'committed', writes } },
