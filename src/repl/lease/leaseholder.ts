@@ -146,11 +146,20 @@ export class Leaseholder {
 
   transact(run: TransactionRun): Promise<JournalOutcome> {
     return new Promise((end, fail) => {
-      if (run.plainWrites === undefined) this.deps.core.countTransaction(this.deps.nowMs());
+      if (run.plainWrites === undefined || (run.plainWrites > 0 && this.isContended(run)))
+        this.deps.core.countTransaction(this.deps.nowMs());
       else this.deps.core.countWrite(run.plainWrites);
       this.transactions.push({ run, end, fail, isAlone: false, loads: 0, lockedUntilMs: 0 });
       this.schedule();
     });
+  }
+
+  /** Whether a pipeline on several keys meets another client's work, and so would be held up again without the lease. */
+  private isContended({ rows }: TransactionRun): boolean {
+    if (rows.size === 1) return false;
+    const queued = this.transactions.at(-1)?.run.rows;
+    for (const row of rows.keys()) if (this.round?.writes.has(row) === true || queued?.has(row) === true) return true;
+    return false;
   }
 
   change(row: RowName, task: RowTask, deadlineMs: number): void {

@@ -1,7 +1,7 @@
 /**
  * All leases of this node. This class routes transactions and writes into the leases, starts a lease where transactions
- * are frequent, and handles the lease messages of other nodes. Each lease then runs by itself (lease-core.ts,
- * lease.ts). The protocol is described in docs/design/lease.md.
+ * or contended pipelines are frequent, and handles the lease messages of other nodes. Each lease then runs by itself
+ * (lease-core.ts, lease.ts). The protocol is described in docs/design/lease.md.
  *
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
@@ -280,6 +280,11 @@ export class Leases implements RowLeases {
   }
 
   // --- starting leases ---------------------------------------------------------------------------------------------
+
+  noteContention(slots: ReadonlySet<number>): void {
+    // A pipeline across replica sets takes no locks, so it does not count against their leases as a transaction does.
+    if (slots.size === 1 || this.spans.of(slots) !== undefined) this.noteDemand(slots);
+  }
 
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
   private noteDemand(slots: ReadonlySet<number>): void {

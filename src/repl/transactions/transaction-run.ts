@@ -34,7 +34,7 @@ export interface TransactionRun {
    * another effect, which needs `mayCommit`.
    */
   readonly mayEndAsRead?: (() => boolean) | undefined;
-  /** Set if it only bundles this many single-key writes, which neither start a lease nor keep one open. */
+  /** Set if it only bundles this many single-key writes, which keep a lease open only if they are contended. */
   readonly plainWrites?: number | undefined;
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;

@@ -1,7 +1,7 @@
 /** Chooses how the front of a line runs: alone, as a batch with claims, or as one transaction. It changes nothing. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
+import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { isScript } from '../local-transaction.ts';
 import { callsOf, type Line, type Queued } from './pipeline-order.ts';
 
@@ -11,6 +11,9 @@ const MAX_ARGUMENT_BYTES = 1 << 20;
 
 /** The most scripts in one transaction. A typical script of a job queue blocks the event loop for about 0.2 ms. */
 const MAX_SCRIPTS = 25;
+
+/** So many commands of a line show whether a lease would help it. */
+const SAMPLED_COMMANDS = 16;
 
 /** A batch starts no further command after this much processor time. */
 export const MAX_WORK_US = 20_000;
@@ -39,6 +42,24 @@ export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLen
   if (count > 1) return { kind: 'transaction', count };
   const writes = oneWriteLength(waiting, view);
   return writes > 1 ? { kind: 'one-write', count: writes } : planClaims(waiting, maxLength, view);
+}
+
+/**
+ * If a busy key makes the front of the line run ahead of writes of other keys, returns the slots of the commands that a
+ * lease would run together. Writes of that key alone need no lease, because its coordinator combines them.
+ */
+export function contendedSlots(waiting: readonly Queued[], view: PlanView): ReadonlySet<number> | undefined {
+  const { call, writes } = waiting[0] as Queued;
+  const busy = call.row;
+  if (!writes || busy === undefined || !view.isBusy(busy) || view.leaseholderOf(busy) !== undefined) return undefined;
+  const slots = new Set<number>();
+  let writesOthers = false;
+  for (const each of waiting.slice(0, SAMPLED_COMMANDS)) {
+    if (!each.mayTransact || !view.mayTransact(each)) break;
+    for (const row of each.rows) slots.add(slotOfRow(row));
+    writesOthers ||= each.writes && each.call.row !== busy;
+  }
+  return writesOthers ? slots : undefined;
 }
 
 function oneWriteLength(waiting: readonly Queued[], view: PlanView): number {

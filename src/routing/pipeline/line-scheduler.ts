@@ -19,7 +19,7 @@ import { TOLD } from '../../dispatch/observe/observer.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import type { Shortcut } from '../route.ts';
-import { type BatchPlan, chainLength, planBatch, type PlanView } from './batch-plan.ts';
+import { type BatchPlan, chainLength, contendedSlots, planBatch, type PlanView } from './batch-plan.ts';
 import type { ChainNode } from './chain-node.ts';
 import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
@@ -192,6 +192,8 @@ export class LineScheduler implements Lines, PlanView {
     const mayBeSingle = line.hasYielded || this.prefersBatch(call);
     const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
     if (mayBeBatch && this.startChain(line)) return;
+    const contended = mayBeBatch ? contendedSlots(line.waiting, this) : undefined;
+    if (contended !== undefined) this.deps.runs.coordinator.leases?.noteContention(contended);
     const plan = mayBeBatch ? planBatch(line, this) : undefined;
     if (plan?.kind === 'transaction' || plan?.kind === 'one-write') void this.transact(line, plan);
     else if (
