@@ -606,7 +606,7 @@ export class Coordinator {
       request.kind === 'accept' &&
       (compareVersions(answer.held, request.ballot) < 0 || isJournalRow(request.row));
     if (request.kind === 'accept' && (lacks || kind === 'unsent' || kind === 'unable' || kind === 'need')) {
-      if (isJournalRow(request.row)) this.missed.entry(to, request);
+      if (isJournalRow(request.row)) this.missed.entry(to, request, isOver ? undefined : nowMs);
       else if (isOver) this.missed.late(to, request.row);
       else if (kind !== 'need') this.missed.undecided(to, request, nowMs);
     }

@@ -20,7 +20,7 @@
 
 import { assert } from '../../util/assert.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest } from '../register/replica-message.ts';
 import { slotsWrittenBy } from '../replica/journal-state.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -146,8 +146,13 @@ export class MissedWrites {
     }
   }
 
-  /** Records that `target` missed a state of a journal. It gets no hint, because what it lacks are the entry's rows. */
-  entry(target: MemberId, { row, value }: AcceptRequest<Uint8Array>): void {
+  /**
+   * Records that `target` missed a state of a journal. It gets no hint, because what it lacks are the entry's rows. While
+   * the entry is undecided, a comparison would not find those. So it is reported again when it is chosen.
+   */
+  entry(target: MemberId, request: AcceptRequest<Uint8Array>, undecidedAtMs?: number): void {
+    const { row, value } = request;
+    if (undecidedAtMs !== undefined) this.undecided(target, request, undecidedAtMs);
     for (const slot of [slotOfRow(row), ...slotsWrittenBy(value)]) this.options.giveUp(target, slot);
   }
 
@@ -178,7 +183,10 @@ export class MissedWrites {
     if (missed === undefined) return;
     this.drop(ballot, missed);
     const { row, value } = missed.request;
-    for (const target of missed.targets) this.options.keepHint(target, row, ballot, kept(value));
+    for (const target of missed.targets) {
+      if (isJournalRow(row)) this.entry(target, missed.request);
+      else this.options.keepHint(target, row, ballot, kept(value));
+    }
   }
 
   /**
