@@ -35,7 +35,6 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'keyspace/state/given-rows.ts guess',
     'repl/coordinator/learner-reply.ts answer',
     'repl/coordinator/proposal-batch.ts',
-    'repl/lease/journal-round.ts',
     'routing/pipeline/command-runner.ts cells',
     'routing/client-command.ts level',
     'routing/row-op-task.ts asked',

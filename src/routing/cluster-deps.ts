@@ -7,8 +7,14 @@ import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
 import type { RemoteStreams } from './remote-streams.ts';
 import type { SystemRows } from './system/system-rows.ts';
+import type { ClusterView } from '../cluster/cluster-view.ts';
+import type { CommandRelay } from './relay/relay.ts';
+import type { SentScripts } from './sent-scripts.ts';
 
 export interface SeveralRowsDeps extends RunDeps {
+  readonly view: ClusterView;
+  readonly relay: CommandRelay;
+  readonly sent: SentScripts;
   readonly systemRows: SystemRows;
   readonly streams: RemoteStreams;
   /**

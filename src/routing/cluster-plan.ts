@@ -72,3 +72,7 @@ function shapeOf(command: CommandRow): Shape {
     'first' in keys && keys.first === keys.last && access !== 'transaction' && command.meetsOtherRows === undefined;
   return { keyAt: isOne ? keys.first : 0, otherwise: several };
 }
+
+export function isScript({ runs }: CommandRow): boolean {
+  return runs !== undefined && runs !== 'queue';
+}

@@ -43,7 +43,7 @@ import { showsUses } from '../dispatch/eviction-control.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import { type ClusterDeps, ROUTER, type Router } from '../dispatch/cluster/router.ts';
 import { ClusterKeyspace } from './scans/cluster-keyspace.ts';
-import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
+import { isScript, isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import { explain } from './cluster-explain.ts';
 import { type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from '../dispatch/cluster/cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
@@ -67,7 +67,6 @@ import type { BatchProposer } from '../repl/batch/batch-proposer.ts';
 import { LineScheduler } from './pipeline/line-scheduler.ts';
 import { evaluate } from './pipeline/remote-commands.ts';
 import { joinsLine, LineEntries } from './pipeline/line-entries.ts';
-import { isScript } from './local-transaction.ts';
 import { ScriptTraits } from '../dispatch/scripts/script-traits.ts';
 import { type RowCommand, RowHandler } from './row-handler.ts';
 import { WatchedStreams } from './watched-streams.ts';
@@ -94,6 +93,8 @@ import type { Topology } from '../cluster/topology.ts';
 import type { Order } from '../dispatch/cluster/client-cluster.ts';
 import type { Peers } from '../cluster/peers.ts';
 import { SHARED_ROWS } from '../dispatch/node-services.ts';
+import { CommandRelay } from './relay/relay.ts';
+import { SentScripts } from './sent-scripts.ts';
 
 /** A placeholder key in slot 0, for checks that depend only on the number of replicas. */
 const ANY_ROW: RowName = '\0\0\0';
@@ -113,7 +114,9 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
   private readonly systemChanges: SystemChanges;
   readonly server: Server;
   private readonly host: ClusterDeps;
-  private readonly view: ClusterView;
+  readonly view: ClusterView;
+  readonly relay: CommandRelay;
+  readonly sent: SentScripts;
   private readonly requestTimeoutMs: () => number;
   private readonly keyspace: ClusterKeyspace;
   private readonly several: SeveralRows;
@@ -170,7 +173,10 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
     const watched = new WatchedStreams(server.env.clock, (row) => view.replicas(slotOfRow(row)).current.length > 1);
     this.handler = new RowHandler(server, () => options.transfers.limit(), this.levels, watched);
     const { large } = this.handler;
+    this.sent = new SentScripts(server.scripts, this.host.table);
+    const relay = (this.relay = new CommandRelay(this, this.host, this.sent));
     const routeView = new NodeRouteView({
+      relay,
       view,
       coordinator,
       forwarder,
@@ -252,6 +258,7 @@ export class ClusterRunner implements Router, SeveralRowsDeps, SharedRows {
       standIn: standInFor(server, { isResp3: false, database: 0 }),
       coordinator,
       routeView,
+      relay,
       runner: this.several.runner,
       forwardedReads: this.several.forwardedReads,
       table: options.host.table,

@@ -27,7 +27,6 @@ import { LockWaiters } from '../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../keyspace/state/row-state.ts';
 import { type RowAffinity, AFFINITY, type RowFacts } from '../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../repl/transactions/transaction.ts';
-import type { TransactionRun } from '../repl/transactions/transaction-run.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { LockHolders } from './lock-holders.ts';
 import type { RouteView } from './route.ts';
@@ -112,10 +111,6 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
         resolve(outcome);
       });
     });
-  }
-
-  underLease(transaction: TransactionRun): ReturnType<NonNullable<TransactionDeps['underLease']>> {
-    return this.forwarder.leases?.run(transaction);
   }
 
   newStillRows(deadlineMs: number): HeldKeys | undefined {

@@ -8,7 +8,8 @@
  * ```
  *
  * A try is the command on this row alone, as a change at the row's coordinator: so an element is taken only once, and
- * pushers are not disturbed (a read that found their write half done would have to complete it). Guarantees:
+ * pushers are not disturbed (a read that found their write half done would have to complete it). Under a lease, the
+ * holder runs the tries, and a pop first runs there whole, so that it subscribes only if it has to wait. Guarantees:
  * - No wake-up is lost: a row is polled whenever it may have changed without a notice (repl/feeds/row-watch.ts), and
  *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
  * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes. A new command
@@ -38,7 +39,7 @@ import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { ClusterRunner } from './cluster-runner.ts';
 import type { Blocking } from '../commands/command.ts';
 import { NO_SUCH_KEY, WRONG_TYPE } from '../commands/errors.ts';
-import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
+import { failureText, NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
 import { typeName } from '../commands/key-row.ts';
 import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
 import { keyIndexes } from '../commands/table.ts';
@@ -47,6 +48,9 @@ import type { Beyond } from '../dispatch/cluster/cluster-levels.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import { queuedKeys } from '../dispatch/transaction.ts';
 import { StartingPoints } from '../dispatch/blocking/starting-points.ts';
+import { equalBytes } from '../util/bytes.ts';
+import { leaseOver } from './route.ts';
+import type { Relayed } from './relay/relay.ts';
 
 /** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
@@ -91,6 +95,8 @@ export class ClusterWaits implements SharedWaits {
   private readonly polls = new Map<RowName, number>();
   /** Rows to be tried because their poll is due. */
   private readonly polled = new Set<RowName>();
+  /** The waiters whose first try is at a lease. They subscribe to their rows only if that finds nothing. */
+  private readonly relayed = new Set<Waiter>();
   private readonly startingPoints = new StartingPoints();
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
@@ -168,12 +174,83 @@ export class ClusterWaits implements SharedWaits {
       const waiter = new Waiter({ ...blocking, answer });
       waiter.isTrying = true;
       this.blocked.add(waiter, timeoutMs);
-      const rows = this.blocked.namesOf(waiter);
-      this.watch.add(rows);
       this.starting.add(waiter);
-      void this.tracked(this.firstPass(waiter, rows)).finally(() => {
-        this.starting.delete(waiter);
-        this.rest(waiter);
+      this.track(this.begin(waiter));
+    });
+  }
+
+  /** Whether a client needs notices of the row. On a queue that is never empty, no client does. */
+  isAwaited(row: RowName): boolean {
+    for (const waiter of this.blocked.table.waitersOf(row)) if (!this.relayed.has(waiter)) return true;
+    return false;
+  }
+
+  private async begin(waiter: Waiter): Promise<void> {
+    try {
+      const rows = this.blocked.namesOf(waiter);
+      const watched = rows.map((row) => this.watch.get(row));
+      const relayed = isConsumed(waiter.blocks) ? this.tryWhole(waiter) : undefined;
+      const isEmpty = relayed !== undefined && (await relayed);
+      if (relayed !== undefined && !this.isWaiting(waiter)) return;
+      this.watch.add(rows);
+      // Without a subscription during that try, a write that followed it has sent no notice.
+      if (!isEmpty || rows.some((row, i) => this.watch.get(row) !== watched[i])) await this.firstPass(waiter, rows);
+    } finally {
+      this.starting.delete(waiter);
+      this.rest(waiter);
+    }
+  }
+
+  /** Has a lease run the whole command, as a standalone node does. Resolves to true if it has found nothing. */
+  private tryWhole(waiter: Waiter): Promise<boolean> | undefined {
+    const { args, client } = waiter;
+    if (this.isFinishing || !client.connection.isOpen) return undefined;
+    const { clock } = this.server.env;
+    const startUs = clock.monotonicUs();
+    const relayed = this.relay(waiter, args);
+    if (relayed !== undefined) this.relayed.add(waiter);
+    return relayed?.then((reply) => {
+      this.relayed.delete(waiter);
+      if (reply === undefined || isOutage(reply)) return false;
+      if (isNothing(reply)) return true;
+      if (this.handOut(waiter, reply, clock.monotonicUs() - startUs) || reply instanceof ErrorReply) return false;
+      // The reply of a command that can wait for several keys begins with the key.
+      const { places } = waiter;
+      const at = places.find(
+        (i) => places.length === 1 || equalBytes(args.at(i), (reply as Uint8Array[])[0] as Uint8Array),
+      );
+      this.track(this.putBack(waiter, at as number, reply));
+      return false;
+    });
+  }
+
+  /** Runs a try under a lease. The result is undefined, now or later, if no lease has run it. */
+  private relay({ client, command, database, beyond }: Waiter, args: Args): Promise<Reply | undefined> | undefined {
+    const { rows: runs } = this;
+    if (command.access === 'read') return undefined;
+    const rows = keyIndexes(command, args).map((i) => runs.rowAt(database, args, i));
+    const lease = leaseOver(rows, runs.routeView);
+    if (lease === undefined || rows.some((row) => beyond(row) !== undefined)) return undefined;
+    const isTransaction = command.blocks?.target !== undefined;
+    if (isTransaction) runs.writes.transactions++;
+    runs.writes.underWay++;
+    return new Promise((resolve) => {
+      const ended = ({ replies, stop }: Relayed): void => {
+        runs.writes.underWay--;
+        if (stop === 'done' || stop === 'again') resolve((replies[0] as Reply[])[0]);
+        else resolve(stop === 'declined' || stop === 'unleased' ? undefined : new ErrorReply(failureText(stop)));
+      };
+      const steps = [[{ command, args, database }]];
+      const deadlineMs = runs.deadlineMs();
+      runs.relay.send(lease, {
+        client,
+        steps,
+        watched: undefined,
+        isTransaction,
+        waitsForLocks: false,
+        rows,
+        deadlineMs,
+        ended,
       });
     });
   }
@@ -184,7 +261,8 @@ export class ClusterWaits implements SharedWaits {
     if (!this.polled.has(row) && this.leaveToTries(row)) return;
     table.hold(row);
     const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
-    void this.tracked(serving).finally(() => {
+    this.track(serving);
+    void serving.finally(() => {
       table.release(row);
       this.blocked.serve();
     });
@@ -237,9 +315,9 @@ export class ClusterWaits implements SharedWaits {
     if (leftMs > 0) await sleep(timers, leftMs);
   }
 
-  private tracked<T>(work: Promise<T>): Promise<T> {
+  private track(work: Promise<void>): void {
     this.underWay.add(work);
-    return work.finally(() => this.underWay.delete(work));
+    void work.then(() => this.underWay.delete(work));
   }
 
   close(): void {
@@ -378,7 +456,11 @@ export class ClusterWaits implements SharedWaits {
     // From here on an element may be taken: whether the client is still connected is checked in this tick.
     if (!this.isWaiting(waiter) || this.isFinishing) return true;
     const startUs = this.server.env.clock.monotonicUs();
-    const reply = await this.rows.runUncounted(client, blocks.only(args, at), waiter.beyond);
+    const words = blocks.only(args, at);
+    const relaying = this.relay(waiter, words);
+    const relayed = relaying && (await relaying);
+    if (relayed === undefined && !this.isWaiting(waiter)) return true;
+    const reply = relayed === undefined ? await this.rows.runUncounted(client, words, waiter.beyond) : relayed;
     // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
     this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
     if (isNothing(reply)) {
@@ -394,7 +476,7 @@ export class ClusterWaits implements SharedWaits {
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
     if (!this.handOut(waiter, told, workUs) && !(reply instanceof ErrorReply))
-      void this.tracked(this.putBack(waiter, at, reply));
+      this.track(this.putBack(waiter, at, reply));
     return true;
   }
 

@@ -7,7 +7,8 @@
  * 3  a whole transaction                           codecs/transaction-codec.ts
  * 4  a learner asks if a version was chosen        repl/coordinator/learner-reply.ts
  * 5  a read of a large collection                  forwarded-reads.ts
- * 6  an envelope around type 1 or 3                repl/forwarding/tracked-request.ts
+ * 6  an envelope around type 1, 3 or 8             repl/forwarding/tracked-request.ts
+ * 8  a parcel of commands for a lease              relay/parcel-codec.ts
  * ```
  *
  * The requests that a node forwards in one tick arrive as one batch.
@@ -47,6 +48,9 @@ import type { CommandTable } from '../commands/table.ts';
 import { route, type RouteView } from './route.ts';
 import type { TransactionRunner } from './transaction-runner.ts';
 import { QUORUM } from '../repl/coordinator/level.ts';
+import { PARCEL_FORMAT } from './relay/parcel-codec.ts';
+import type { CommandRelay } from './relay/relay.ts';
+import type { NodeName } from '../cluster/swim-message.ts';
 
 export interface ForwardServerOptions {
   readonly handler: RowHandler;
@@ -55,6 +59,7 @@ export interface ForwardServerOptions {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly routeView: RouteView;
+  readonly relay: CommandRelay;
   readonly runner: TransactionRunner;
   readonly forwardedReads: ForwardedReads;
   readonly table: CommandTable<ClientContext>;
@@ -92,7 +97,7 @@ export class ForwardServer implements ServedDeps {
     }
     // The payload is valid only during the call.
     const payload = pooledCopy(arrival.message.payload);
-    this.serveRequest(payload, 0, payload.length, answer);
+    this.serveRequest(arrival.from, payload, 0, payload.length, answer);
   };
 
   /** Serves a batch of requests. */
@@ -104,7 +109,7 @@ export class ForwardServer implements ServedDeps {
     const payload = pooledCopy(arrival.message.payload);
     for (let place = 0; place < batch.count; place++) {
       const answer: Answer = (said, method) => batch.answer(place, said, method);
-      this.serveRequest(payload, batch.start(place), batch.end(place), answer);
+      this.serveRequest(arrival.from, payload, batch.start(place), batch.end(place), answer);
     }
   };
 
@@ -162,7 +167,7 @@ export class ForwardServer implements ServedDeps {
   }
 
   /** Serves the forwarded request in payload[first, end). The caller must not change those bytes afterwards. */
-  private serveRequest(payload: Uint8Array, first: number, end: number, answer: Answer): void {
+  private serveRequest(from: NodeName, payload: Uint8Array, first: number, end: number, answer: Answer): void {
     const { coordinator, isMember } = this.options;
     const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
     const start = tracked === undefined ? first : first + ENVELOPE_BYTES;
@@ -176,7 +181,7 @@ export class ForwardServer implements ServedDeps {
       return;
     }
     try {
-      this.dispatch(payload.subarray(start, end), tracked, answer);
+      this.dispatch(from, payload.subarray(start, end), tracked, answer);
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
       answer(utf8(thrown.message), METHOD_FAILED);
@@ -187,10 +192,13 @@ export class ForwardServer implements ServedDeps {
    * Starts a forwarded request according to its first byte. Throws `DamagedError`, without having started anything, if
    * the request is malformed.
    */
-  private dispatch(payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
+  private dispatch(from: NodeName, payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
     switch (payload[0]) {
+      case PARCEL_FORMAT:
+        this.options.relay.serve(payload, answer, tracked);
+        break;
       case ROW_OP_FORMAT:
-        this.transactions.steps.serve(payload, answer);
+        this.transactions.steps.serve(payload, answer, (slot) => this.options.relay.leases?.advertise(slot, from));
         break;
       case QUESTION_FORMAT:
         this.answerLearner(decodeQuestion(payload), answer);
@@ -202,12 +210,17 @@ export class ForwardServer implements ServedDeps {
         this.options.runner.serve(payload, (commands) => this.resolve(commands), answer, tracked);
         break;
       default:
-        this.serveWrite(decodeForward(payload), tracked, answer);
+        this.serveWrite(from, decodeForward(payload), tracked, answer);
     }
   }
 
   /** Starts a command or an EXEC on one key. */
-  private serveWrite(request: ForwardedRequest, tracked: TrackedRequest | undefined, answer: Answer): void {
+  private serveWrite(
+    from: NodeName,
+    request: ForwardedRequest,
+    tracked: TrackedRequest | undefined,
+    answer: Answer,
+  ): void {
     const { coordinator } = this.options;
     const { row } = request;
     const calls = this.resolve(request.commands);
@@ -215,6 +228,7 @@ export class ForwardServer implements ServedDeps {
       answer(utf8(UNKNOWN_COMMAND), METHOD_FAILED);
       return;
     }
+    this.options.relay.leases?.advertise(slotOfRow(row), from);
     if (!this.forwarder.takesForwarded(slotOfRow(row))) {
       answer(NOT_BEGUN);
       return;
@@ -227,6 +241,7 @@ export class ForwardServer implements ServedDeps {
     const deadlineMs = coordinator.nowMs() + request.leftMs;
     const run = new ForwardedChange(this, { request, calls, deadlineMs, tracked, answer });
     this.underway++;
+    if (coordinator.isWriting(row)) this.options.relay.leases?.noteCollision(slotOfRow(row));
     // A forwarded write is never forwarded again. If another node holds the lease on the key, this node declines the
     // write, and the sender chooses another target.
     if (!this.isForFastPath(run) || !coordinator.changeDirectly(row, run, deadlineMs)) this.submit(run);

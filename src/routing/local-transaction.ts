@@ -1,37 +1,29 @@
-/** Runs the commands of a transaction at this node, for one of its own clients or for another node. */
+/** Runs the commands of a transaction at this node, by two-phase commit, for one of its own clients or for another node. */
 
-import type { OwnRun } from '../repl/forwarding/own-runs.ts';
-import { journalRowOf, type RowName } from '../keyspace/rows/row-name.ts';
+import type { RowName } from '../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import type { Guess } from '../repl/transactions/row-guesses.ts';
 import type { RowLock } from '../keyspace/state/row-lock.ts';
 import type { States } from '../repl/transactions/row-locking.ts';
 import type { Writes } from '../repl/transactions/row-op.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
-import type { RunReceipt } from '../repl/lineage/edge-recorder.ts';
 import type { Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
-import type { AnyCommand, Client } from '../dispatch/client.ts';
+import type { Client } from '../dispatch/client.ts';
 import { NO_NOTES, type Note } from '../dispatch/pubsub/notify-events.ts';
 import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
 import { areTraces } from '../dispatch/scripts/script-trace.ts';
 import type { RunDeps } from './client-command.ts';
-import {
-  encodeTransactionReply,
-  fitsInAnswer,
-  type MarkedRows,
-  type TransactionReply,
-} from './codecs/transaction-codec.ts';
-import { findOwnOutcome } from './own-outcome.ts';
+import { fitsInAnswer, type MarkedRows, type TransactionReply } from './codecs/transaction-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
 import { ValueTransfers } from './value-transfers.ts';
-import { keyIndexes } from '../commands/table.ts';
 import type { GivenCells } from '../keyspace/rows/row-source.ts';
 import { likelyKeys } from '../dispatch/scripts/script-wholes.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import { READ_AHEAD } from '../commands/script-query.ts';
+import { isScript } from './cluster-plan.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
@@ -63,7 +55,6 @@ export interface LocalTransactionOptions {
   readonly isInParts: boolean;
   /** See `Request` in transaction-runner.ts. */
   readonly isOptional: boolean;
-  readonly hasExec: boolean;
 }
 
 export class LocalTransaction {
@@ -71,14 +62,8 @@ export class LocalTransaction {
   deadlineMs: number;
   private readonly options: LocalTransactionOptions;
   private readonly versions = new Map<RowName, Version>();
-  /**
-   * The executions of the commands whose writes were proposed in a lease's journal. If the outcome is uncertain, the
-   * journal's recent history is searched for them.
-   */
-  private journaled: OwnRun<Produced> | undefined = undefined;
   private readonly transfers: ValueTransfers | undefined;
   private readonly seemsToRead: boolean;
-  private usesLocks = false;
   private hasWritten = false;
   /** The runs that have come to further keys after a query on a whole database. */
   private discoveries = 0;
@@ -90,18 +75,15 @@ export class LocalTransaction {
     this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
   }
 
-  /**
-   * Returns the replies from the last execution of the commands, and the written keys with their versions. If `at` is
-   * given, it is used as the version of every written key.
-   */
-  reply(at?: Version): TransactionReply {
+  /** Returns the replies from the last execution of the commands, and the written keys with their versions. */
+  reply(): TransactionReply {
     const { replies, changed } = this.last;
     const written = new Map<RowName, Version>();
-    for (const row of changed.keys()) written.set(row, at ?? this.versions.get(row) ?? ZERO_VERSION);
+    for (const row of changed.keys()) written.set(row, this.versions.get(row) ?? ZERO_VERSION);
     return { reply: replies, written };
   }
 
-  /** Runs the transaction on these keys, and retries it if an uncertain attempt turns out to have had no effect. */
+  /** Runs the transaction on these keys, and retries an uncertain attempt that has written nothing. */
   async run(rows: MarkedRows): Promise<TransactionOutcome> {
     let outcome: TransactionOutcome | undefined;
     try {
@@ -112,7 +94,7 @@ export class LocalTransaction {
   }
 
   private async settle(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, calls, told } = this.options;
+    const { deps, calls } = this.options;
     const { deadlineMs } = this;
     for (;;) {
       const outcome = await this.attempt(rows);
@@ -120,25 +102,14 @@ export class LocalTransaction {
       // A transaction that has only read commands may still have written, by deleting an expired key. That deletion is
       // safe to repeat, so it does not count as a write.
       const isWrite = this.hasWritten && !calls.every((call) => deps.onlyReads(call));
-      // In two cases this node does not search for the outcome. A two-phase commit has already polled its transaction
-      // record until the deadline. For a forwarded transaction, the client's node does the search.
-      if (isWrite && (this.usesLocks || told !== undefined)) return outcome;
-      const found = await findOwnOutcome(deps, isWrite ? this.journaled : undefined, deadlineMs);
-      if (typeof found === 'object') {
-        this.last = found.result;
-        for (const row of this.last.changed.keys()) this.versions.set(row, found.modified);
-        return 'committed';
-      }
-      if (found !== 'again') return found;
-      if (told?.asked.isTold === true) return outcome;
+      if (isWrite) return outcome;
+      if (deps.coordinator.nowMs() >= deadlineMs) return 'no-quorum';
     }
   }
 
   private attempt(rows: MarkedRows): Promise<TransactionOutcome> {
-    const { deps, roaming, calls, told, lacked, isLeased, isOptional, hasExec } = this.options;
+    const { deps, roaming, calls, told, lacked, isLeased } = this.options;
     const { seemsToRead, deadlineMs } = this;
-    this.journaled = undefined;
-    this.setUsesLocks(false);
     return deps.transactions.protocol.run({
       rows,
       locked: (row, version) => this.versions.set(row, version),
@@ -146,26 +117,13 @@ export class LocalTransaction {
       lacked,
       isLeased,
       inParts: this.transfers,
-      plainWrites: seemsToRead ? 0 : isOptional && !hasExec ? plainWritesOf(calls) : undefined,
       mayEndAsRead: seemsToRead ? () => told?.isTracked !== true || areTraces(this.last.notes) : undefined,
-      learner: told?.learner,
-      tellLearner: (version, home, written) => {
-        if (told?.hasRun === true && areTraces(this.last.notes))
-          told.asked.tellLearner(version, () => encodeTransactionReply(this.reply(written)), home);
-      },
-      proposedIn: (home, written) => this.proposedIn(home, written),
       hasExpired: () => told?.mayRun() === false,
-      takesLocks: () => this.setUsesLocks(true),
+      takesLocks: () => told?.takeLocks(),
       mayCommit: told?.isTracked === true ? (lock) => this.mayCommit(told, lock) : undefined,
       scouts: calls.some((call) => isScript(call.command) && roaming.has(call)),
       body: (states, guess, cells) => this.body(states, guess, cells),
     });
-  }
-
-  private setUsesLocks(usesLocks: boolean): void {
-    const { told } = this.options;
-    this.usesLocks = usesLocks;
-    if (told !== undefined) told.usesLocks = usesLocks;
   }
 
   private body(states: States, guess: Guess, cells?: GivenCells): Writes | Lacking {
@@ -212,22 +170,6 @@ export class LocalTransaction {
     return rows;
   }
 
-  private proposedIn(home: number, written: Version): RunReceipt | undefined {
-    const { last: result, journaled: earlier } = this;
-    const [coveredRow] = result.changed.keys();
-    if (coveredRow !== undefined) {
-      this.journaled = {
-        register: journalRowOf(home),
-        coveredRow,
-        modified: written,
-        isTraceable: true,
-        result,
-        earlier,
-      };
-    }
-    return this.options.told?.receipt(() => this.reply(written));
-  }
-
   /**
    * Asks the client's node whether a forwarded transaction may commit. A transaction that writes and publishes nothing
    * is safe to repeat, so it may commit without asking.
@@ -236,14 +178,4 @@ export class LocalTransaction {
     const { changed, notes } = this.last;
     return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));
   }
-}
-
-/** Returns the number of writes, or undefined if one of them would be a transaction by itself. */
-function plainWritesOf(calls: readonly RowCommand[]): number | undefined {
-  const writes = calls.filter(({ command }) => command.access !== 'read');
-  return writes.every(({ command, args }) => keyIndexes(command, args).length === 1) ? writes.length : undefined;
-}
-
-export function isScript({ runs }: AnyCommand): boolean {
-  return runs !== undefined && runs !== 'queue';
 }

@@ -15,11 +15,14 @@ import type { PendingRunner } from './pending-run.ts';
 import type { CommandWrite, RouteView } from './route.ts';
 import type { HandlingServer } from './row-handler.ts';
 import { bytesOf } from '../util/bytes.ts';
+import type { LeaseAddress } from '../repl/lease/round-work.ts';
+import type { CommandRelay } from './relay/relay.ts';
 
 export interface RouteViewDeps {
   readonly view: ClusterView;
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
+  readonly relay: Pick<CommandRelay, 'leases'>;
   readonly affinity: RowAffinity;
   readonly levels: ClusterLevels;
   readonly large: LargeValues;
@@ -48,6 +51,10 @@ export class NodeRouteView implements RouteView {
 
   leaseholderOf(slot: number): MemberId | undefined {
     return this.deps.coordinator.leases?.leaseholderOf(slot);
+  }
+
+  leaseOf(slot: number): LeaseAddress | undefined {
+    return this.deps.relay.leases?.leaseOf(slot);
   }
 
   coordinatorOf(slot: number): MemberId {

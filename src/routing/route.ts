@@ -9,7 +9,7 @@
  * the fast path declines, or collides    routed again with `isFastPathDeclined`    ClientCommand.fallBack
  * a pending write cannot be stored       likewise, if a majority is reachable      ClientCommand.writePending
  * the chosen node does not start it      sent to the next healthy replica          Forwarder.declined
- * the lease has ended on arrival         two-phase commit at that node             Transactions.run
+ * a lease declines it, or has ended      routed again without relaying             TransactionRunner, LineScheduler
  * ```
  *
  * A write can also move to a lease: if it reaches a node that has just acquired one, it runs under that lease.
@@ -23,6 +23,17 @@ import { MAX_INLINE_BYTES } from '../keyspace/rows/head.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { type Level, QUORUM } from '../repl/coordinator/level.ts';
 import { MAX_DIRECT_BYTES } from '../repl/replica/own-proposals.ts';
+import type { LeaseAddress } from '../repl/lease/round-work.ts';
+import {
+  type BatchPlan,
+  isWithin,
+  oneWriteLength,
+  planClaims,
+  type PlanView,
+  relayLength,
+  transactionLength,
+} from './pipeline/batch-plan.ts';
+import type { Line, Queued } from './pipeline/pipeline-order.ts';
 
 /** A write with no more bytes of arguments is never sent in parts, so the view need not be asked. */
 const SHORT_BYTES = MAX_INLINE_BYTES + 256;
@@ -65,7 +76,27 @@ export interface TransactionWrite {
   readonly isForwardable: boolean;
   /** The key of a large collection, if an earlier attempt stopped because its node had no copy of that collection. */
   readonly missingRow: RowName | undefined;
+  /** False if a lease has declined it. */
+  readonly mayRelay: boolean;
 }
+
+/** The commands that wait on one connection (pipeline/pipeline-order.ts). */
+export interface LineWrite {
+  readonly kind: 'line';
+  readonly line: Pick<Line, 'waiting' | 'maxLength'>;
+  readonly plans: PlanView;
+  /** Whether a batch pays off even for one command. */
+  readonly mayBeSingle: boolean;
+  /** False if this node has no chains, or one has declined the line. */
+  readonly mayChain: boolean;
+}
+
+/** How many commands at the front of a line run together, and how. With `alone`, the first one is routed by itself. */
+export type LineRoute =
+  | { readonly path: 'alone' | 'chain' }
+  | { readonly path: 'lease'; readonly lease: LeaseAddress; readonly count: number }
+  | { readonly path: 'two-phase-commit' | 'coordinator'; readonly count: number }
+  | { readonly path: 'batch'; readonly plan: BatchPlan };
 
 export type Write = CommandWrite | ExecWrite | StepWrite | TransactionWrite;
 
@@ -76,6 +107,8 @@ export interface RouteView {
   isPrompt(member: MemberId): boolean;
   /** Returns the slot's leaseholder, or undefined if the slot has no lease or the leaseholder is unreachable. */
   leaseholderOf(slot: number): MemberId | undefined;
+  /** Returns the lease to which commands on the slot can be relayed. It may still be opening, or be known only by hearsay. */
+  leaseOf(slot: number): LeaseAddress | undefined;
   /** Returns the slot's leaseholder, else its first healthy replica, else this node. */
   coordinatorOf(slot: number): MemberId;
   /**
@@ -101,8 +134,8 @@ export interface RouteView {
 const KEY_PATHS = ['fast-path', 'coordinator', 'lease', 'two-phase-commit', 'eventual', 'pending'] as const;
 
 /**
- * These are tried before a write is routed, because they depend on its connection and on the outcome of its handler. A
- * write that they decline has had no effect. See sole-replica.ts, and pipeline/line-scheduler.ts for the other two.
+ * These depend on a write's connection and on the outcome of its handler, and a write that they decline has had no effect.
+ * The dispatcher tries the first before it creates a write at all (sole-replica.ts). `route` chooses the others for a line.
  */
 const SHORTCUTS = ['sole-replica', 'chain', 'batch'] as const;
 
@@ -134,7 +167,29 @@ export const FLUSH_MARKER: Route<'flush-marker'> = {
   reason: 'it empties whole databases',
 };
 
-export function route(write: Write, view: RouteView): Route {
+export function route(write: LineWrite, view: RouteView): LineRoute;
+export function route(write: Write, view: RouteView): Route;
+export function route(write: Write | LineWrite, view: RouteView): Route | LineRoute {
+  if (write.kind === 'line') {
+    const {
+      line: { waiting, maxLength },
+      plans,
+      mayBeSingle,
+    } = write;
+    const first = waiting[0] as Queued;
+    const lease = leaseOver(first.rows, view);
+    const relayed = lease === undefined ? 0 : relayLength(waiting, lease, plans);
+    if (lease !== undefined && relayed > 0) return { path: 'lease', lease, count: relayed };
+    if (waiting.length === 1 && !mayBeSingle) return { path: 'alone' };
+    if (write.mayChain && first.mayClaim) return { path: 'chain' };
+    const atomic = transactionLength(waiting, plans);
+    if (atomic > 1) return { path: 'two-phase-commit', count: atomic };
+    const ofBusyKey = oneWriteLength(waiting, plans);
+    if (ofBusyKey > 1) return { path: 'coordinator', count: ofBusyKey };
+    const plan = planClaims(waiting, maxLength, plans);
+    return plan.count > (mayBeSingle ? 0 : 1) ? { path: 'batch', plan } : { path: 'alone' };
+  }
+
   if (write.kind === 'transaction') {
     const { rows, missingRow } = write;
     if (missingRow !== undefined)
@@ -143,9 +198,11 @@ export function route(write: Write, view: RouteView): Route {
         view.coordinatorOf(slotOfRow(missingRow)),
         'that node has a large collection that it needs',
       );
-    const leaseholder = leaseholderFor(write, view);
-    if (leaseholder !== undefined) return leased(view, leaseholder, 'one node holds a lease on all its keys');
+    const lease = leaseFor(write, view);
+    if (lease !== undefined) return leased(view, lease.holder, 'one node holds a lease on all its keys');
     if (!write.isForwardable) return twoPhase(view, view.self, 'it cannot be forwarded');
+    const leaseholder = commonLeaseholder(rows, view);
+    if (leaseholder !== undefined) return twoPhase(view, leaseholder, 'that node writes all its keys');
     const slot = commonSlot(rows);
     if (slot !== undefined) return twoPhase(view, view.coordinatorOf(slot), 'all its keys are in one slot');
     const preferred = view.affinityOf(rows);
@@ -219,19 +276,28 @@ function spanOf({ starts, ends, count }: Args): number {
   return (ends[count - 1] as number) - (starts[0] as number);
 }
 
-/** Returns the node that can run the transaction under a lease, if there is one. */
-export function leaseholderFor(
-  { rows, isForwardable, missingRow }: TransactionWrite,
+/** Returns the lease to which commands on these keys can be relayed, if there is one. */
+export function leaseOver(rows: readonly RowName[], view: Pick<RouteView, 'leaseOf'>): LeaseAddress | undefined {
+  const lease = rows[0] === undefined ? undefined : view.leaseOf(slotOfRow(rows[0]));
+  return lease !== undefined && (rows.length === 1 || isWithin(rows, lease)) ? lease : undefined;
+}
+
+export function leaseFor(
+  { rows, isForwardable, missingRow, mayRelay }: TransactionWrite,
   view: RouteView,
-): MemberId | undefined {
-  if (missingRow !== undefined) return undefined;
+): LeaseAddress | undefined {
+  const lease = mayRelay && missingRow === undefined ? leaseOver(rows, view) : undefined;
+  return isForwardable || lease?.holder === view.self ? lease : undefined;
+}
+
+function commonLeaseholder(rows: readonly RowName[], view: RouteView): MemberId | undefined {
   let common: MemberId | undefined;
   for (const row of rows) {
     const leaseholder = view.leaseholderOf(slotOfRow(row));
     if (leaseholder === undefined || (common ?? leaseholder) !== leaseholder) return undefined;
     common = leaseholder;
   }
-  return isForwardable || common === view.self ? common : undefined;
+  return common;
 }
 
 function commonSlot(rows: readonly RowName[]): number | undefined {

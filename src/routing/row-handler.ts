@@ -87,6 +87,10 @@ export interface RowsOptions {
   readonly longWork?: LockedWork | undefined;
   /** If set, all commands get the error IN_PARTS unless each has run just as it would alone. */
   readonly isOptional?: boolean;
+  /** The client of each command, if they are not all of one. */
+  readonly clients?: readonly Client[] | undefined;
+  /** If it returns true for the number of commands that have run, the others are left out. */
+  readonly endsAfter?: ((count: number) => boolean) | undefined;
 }
 
 /**
@@ -195,9 +199,20 @@ export class RowHandler {
 
   /** Whether the commands since `begin` have changed a key. */
   get hasStaged(): boolean {
+    return this.stagedRows > 0;
+  }
+
+  get stagedRows(): number {
     const { rows, rowCount } = this.view;
-    for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).dirty) return true;
-    return false;
+    let staged = 0;
+    for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).dirty) staged++;
+    return staged;
+  }
+
+  /** Whether unrelated commands may share a view. Policies, links and some notifications are applied only at its end. */
+  get maySpanClients(): boolean {
+    const { keyspace, notify, following } = this.server;
+    return !this.policies.shapesWrites && !keyspace.linkedKeys.isOn && !notify.isActive && !following.isOn;
   }
 
   /**
@@ -483,7 +498,7 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    { guess, cells, fetch, longWork, isOptional = false }: RowsOptions,
+    { guess, cells, fetch, longWork, isOptional = false, clients, endsAfter }: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
     const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
     this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
@@ -496,11 +511,12 @@ export class RowHandler {
       this.refused(calls, isOptional || error === undefined ? new ErrorReply(IN_PARTS) : error);
     for (const call of calls) {
       const isRead = call.command.access === 'read';
-      if (isOptional) view.mayStream = isRead;
+      if (isOptional) view.mayStream = call.command.runs === undefined;
+      view.database = call.database;
       if (isOptional && this.isLongInView(call)) return refused();
       if (calls.length === 1 || isOptional) this.allowLongWork(call, calls.length === 1 ? longWork : undefined);
       else this.allowNestedWork(longWork);
-      replies.push(this.observed(call, client));
+      replies.push(this.observed(call, clients?.[replies.length] ?? client));
       if (this.needsParts) return refused();
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {
@@ -510,7 +526,8 @@ export class RowHandler {
       const { fault } = this;
       if (fault !== undefined) return refused(fault);
       // A write that throws may have staged changes, which cannot be discarded without those of the others.
-      if (isOptional && (isRead ? hasStreams(replies.at(-1)) : this.threw)) return refused();
+      if (isOptional && (hasStreams(replies.at(-1)) || (this.threw && !isRead && calls.length > 1))) return refused();
+      if (endsAfter?.(replies.length) === true) break;
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
     if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes, uploads: NO_UPLOADS };

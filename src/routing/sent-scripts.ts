@@ -47,18 +47,19 @@ export class SentScripts {
   }
 
   /**
-   * Returns the calls to send to a member. If the member may lack a script, the first call of that script carries its
+   * Returns a function that gives the calls to send to a member in one message. If the member may lack a script, the first call of that script carries its
    * source.
    */
-  callsFor(member: MemberId, calls: readonly RowCommand[]): RowCommand[] {
+  senderTo(member: MemberId): (calls: readonly RowCommand[]) => RowCommand[] {
     const known = this.known.get(member) ?? NONE;
     const sent = new Set<string>();
-    return calls.map((call) => {
-      const name = nameOf(call);
-      if (name === undefined || sent.has(name) || known.has(name)) return call;
-      sent.add(name);
-      return this.whole(call);
-    });
+    return (calls) =>
+      calls.map((call) => {
+        const name = nameOf(call);
+        if (name === undefined || sent.has(name) || known.has(name)) return call;
+        sent.add(name);
+        return this.whole(call);
+      });
   }
 
   /**

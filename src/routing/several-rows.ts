@@ -13,7 +13,7 @@ import { Args } from '../commands/args.ts';
 import type { AnyCommand as Command, Client, QueuedCommand } from '../dispatch/client.ts';
 import type { ClusterDeps } from '../dispatch/cluster/router.ts';
 import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
-import { mayMeetOtherRows } from './cluster-plan.ts';
+import { isScript, mayMeetOtherRows } from './cluster-plan.ts';
 import { type Beyond, NOTHING_BEYOND } from '../dispatch/cluster/cluster-levels.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import {
@@ -39,13 +39,12 @@ import { isStandIn } from '../dispatch/no-connection.ts';
 import { TOLD } from '../dispatch/observe/observer.ts';
 import { ForwardedReads } from './forwarded-reads.ts';
 import { asksForParts } from './large-values.ts';
-import { isScript } from './local-transaction.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import { type Fetch, SeveralReads } from './several-reads.ts';
 import { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
-import { SentScripts } from './sent-scripts.ts';
+import type { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import { keyIndexes } from '../commands/table.ts';
 import type { Write } from './route.ts';
@@ -98,7 +97,7 @@ export class SeveralRows {
     this.keyspace = keyspace;
     this.reader = new SeveralReads(runs, host);
     this.roaming = new RoamingScripts(this.server.scripts);
-    this.sent = new SentScripts(this.server.scripts, host.table);
+    this.sent = runs.sent;
     this.runner = new TransactionRunner({
       runs,
       server: this.server,

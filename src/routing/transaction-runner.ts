@@ -7,11 +7,11 @@ import type { Answer } from '../cluster/bus.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { type Level, levelText } from '../repl/coordinator/level.ts';
-import { NOT_EXPIRED, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
+import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import type { TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
-import type { Version } from '../keyspace/versions/version.ts';
+import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import type { RowMark } from '../keyspace/rows/row.ts';
 import type { AnyCommand as Command, Client } from '../dispatch/client.ts';
 import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
@@ -34,11 +34,12 @@ import {
   type MarkedRows,
   readTransactionReply,
   type TransactionReply,
+  YIELDED,
 } from './codecs/transaction-codec.ts';
 import { isRestricted } from '../dispatch/acl/key-access.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { asksForParts } from './large-values.ts';
-import { isScript, LocalTransaction, type LocalTransactionOptions } from './local-transaction.ts';
+import { LocalTransaction, type LocalTransactionOptions } from './local-transaction.ts';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import type { RowCommand } from './row-handler.ts';
@@ -46,12 +47,19 @@ import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
 import { ServedTransaction } from './served-transaction.ts';
 import type { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { leaseholderFor, route, type TransactionWrite } from './route.ts';
+import { leaseFor, route, type TransactionWrite } from './route.ts';
 import { UNKNOWN_COMMAND } from '../repl/forwarding/forward.ts';
+import { keyIndexes } from '../commands/table.ts';
+import type { LeaseAddress } from '../repl/lease/round-work.ts';
+import type { Relayed } from './relay/relay.ts';
+import { isScript } from './cluster-plan.ts';
 
 export const NO_MARKS: readonly RowMark[] = [];
 
 const NOTHING: ReadonlyMap<RowName, Version> = new Map();
+
+/** How often a transaction yields to a lease. Nodes that disagree about one would otherwise pass it back and forth. */
+const MAX_LEASES = 6;
 
 /** Looks commands up in the command table. Returns undefined if one of them is unknown. */
 type Resolve = (commands: readonly ForwardedCommand[]) => readonly RowCommand[] | undefined;
@@ -86,6 +94,8 @@ export interface TransactionRunnerDeps {
 interface Transacted extends TransactionReply {
   /** Whether the request's deadline was put off. */
   readonly hadMoreTime?: boolean;
+  /** If so, the relay has noted the versions of its keys at the client. */
+  readonly isRelayed?: boolean;
 }
 
 /** The transaction has had no effect, and is routed again because a lease has opened. No client gets this. */
@@ -139,7 +149,7 @@ export class TransactionRunner {
         routed !== undefined && (request.isOptional === true || !needsParts(routed))
           ? routed
           : await this.runInParts(request);
-      for (const [row, version] of done.written) client.cluster.noteCommit(row, version);
+      if (done.isRelayed !== true) for (const [row, version] of done.written) client.cluster.noteCommit(row, version);
       return done;
     } finally {
       if (isWrite) writes.underWay--;
@@ -173,27 +183,75 @@ export class TransactionRunner {
   }
 
   /**
-   * Routes the transaction, and runs it here or forwards it. The paths `lease` and `two-phase-commit` need no separate
-   * handling. The chosen node runs the transaction under its lease if it holds one when the transaction arrives, and by
-   * two-phase commit otherwise (`Transactions.run`).
+   * Relays the transaction to a lease, or runs it by two-phase commit here or at another node. The latter yields to a
+   * lease that it meets, unless one has declined the transaction.
    */
-  private followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
-    const { forwardTo } = route(write, this.runs.routeView);
-    return forwardTo === undefined ? this.runHere(write, request, lacked) : this.forward(forwardTo, write, request);
+  private async followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
+    const { runs } = this;
+    // One that seems only to read needs no round (repl/transactions/reading-transaction.ts).
+    let mayRelay = !request.calls.every((call) => runs.seemsToRead(call));
+    for (let leasesLeft = MAX_LEASES - 1; ; leasesLeft--) {
+      const lease = mayRelay ? leaseFor(write, runs.routeView) : undefined;
+      if (lease !== undefined) {
+        // A pipeline relays its commands itself.
+        const relayed = request.isOptional === true ? LEASED : await this.relay(lease, write, request);
+        if (typeof relayed === 'object') return relayed;
+        if (relayed === 'declined') leasesLeft = 0;
+      }
+      const locking = { ...write, mayRelay: leasesLeft > 0 };
+      const { forwardTo } = route({ ...write, mayRelay: false }, runs.routeView);
+      const done = await (forwardTo === undefined
+        ? this.runHere(locking, request, lacked)
+        : this.forward(forwardTo, locking, request));
+      if (done !== LEASED) return done;
+      mayRelay = true;
+    }
   }
 
-  private async runHere(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
-    const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
-    const isLeased = this.watchForLease(write, deadlineMs);
-    const done = await this.transactHere(client, rows, calls, deadlineMs, { lacked, isLeased, isOptional, hasExec });
-    return done === LEASED ? await this.followRoute(write, request, lacked) : done;
+  private async relay(
+    lease: LeaseAddress,
+    { rows }: TransactionWrite,
+    request: Request,
+  ): Promise<Transacted | 'declined' | 'unleased'> {
+    const { client, calls, deadlineMs } = request;
+    if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
+    const marked = [...request.rows].filter(([, marks]) => marks.length > 0);
+    const watched = marked.length === 0 ? undefined : new Map(marked);
+    const { replies, stop, written } = await new Promise<Relayed>((ended) => {
+      const isTransaction = !this.onlyReads(calls);
+      this.runs.relay.send(lease, {
+        client,
+        steps: [calls],
+        watched,
+        isTransaction,
+        waitsForLocks: true,
+        rows,
+        deadlineMs,
+        ended,
+      });
+    });
+    if (stop === 'declined' || stop === 'unleased') return stop;
+    if (stop !== 'done' && stop !== 'again') return { reply: new ErrorReply(failureText(stop)), written: NOTHING };
+    return { reply: replies[0] as Reply, written: new Map(written.map((row) => [row, ZERO_VERSION])), isRelayed: true };
   }
 
-  /** A transaction that takes locks although its keys are leased already has been turned down by that lease. */
-  private watchForLease(write: TransactionWrite, deadlineMs: number): TransactionRun['isLeased'] {
-    const { routeView, coordinator } = this.runs;
-    if (leaseholderFor(write, routeView) !== undefined) return undefined;
-    return () => leaseholderFor(write, routeView) !== undefined && coordinator.nowMs() < deadlineMs;
+  private runHere(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
+    const { client, rows, calls, deadlineMs, isOptional = false } = request;
+    const isLeased = this.watchForLease(write, request);
+    return this.transactHere(client, rows, calls, deadlineMs, { lacked, isLeased, isOptional });
+  }
+
+  /** Counts the transaction as demand for a lease, and returns the test that makes it yield to one. */
+  private watchForLease(
+    write: TransactionWrite,
+    { calls, deadlineMs, isOptional, hasExec }: Omit<Request, 'client' | 'rows'>,
+  ): TransactionRun['isLeased'] {
+    const { runs } = this;
+    const isPlain = (call: RowCommand): boolean =>
+      runs.seemsToRead(call) ||
+      (isOptional === true && hasExec !== true && keyIndexes(call.command, call.args).length === 1);
+    if (!calls.every(isPlain)) runs.relay.leases?.noteTransaction(write.rows);
+    return () => leaseFor(write, runs.routeView) !== undefined && runs.coordinator.nowMs() < deadlineMs;
   }
 
   /**
@@ -232,13 +290,14 @@ export class TransactionRunner {
     const { client, rows, calls, deadlineMs, isOptional = false, hasExec = false } = request;
     const row = write.missingRow ?? firstRowOf(rows);
     const { forwarder, coordinator } = this.runs;
-    const commands = this.sent.callsFor(target, calls);
+    const commands = this.sent.senderTo(target)(calls);
     const leftMs = deadlineMs - coordinator.nowMs();
-    const learner = coordinator.leases?.knows(target) === true ? forwarder.learnerFor(slotOfRow(row)) : 0;
+    // The forwarder may pass the request on to any replica.
+    const yields = write.mayRelay && this.runs.relay.isKnownToAll;
     const payload = encodeTransaction({
       isResp3: client.protocol === 3,
       leftMs,
-      learner,
+      yields,
       rows,
       commands,
       isOptional,
@@ -249,6 +308,10 @@ export class TransactionRunner {
       const failed = (reason: Failure): void =>
         resolve({ reply: new ErrorReply(failureText(reason)), written: NOTHING });
       const answered = (bytes: Uint8Array, start: number, end: number): void => {
+        if (bytes[start] === YIELDED[0]) {
+          resolve(LEASED);
+          return;
+        }
         const outcome = outcomeOf(bytes, start, end);
         if (outcome.kind !== 'done') {
           failed(outcome.kind);
@@ -285,34 +348,36 @@ export class TransactionRunner {
 
   /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
   serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
-    const { isResp3, leftMs, learner, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
+    const { isResp3, leftMs, yields, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
     const calls = resolve(commands);
     if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
     const { coordinator, forwarder } = this.runs;
     const { outcomes } = forwarder;
     const deadlineMs = coordinator.nowMs() + leftMs;
+    // The origin may have sent it elsewhere by now, and its locks would only be in the way.
+    if (tracked !== undefined && coordinator.newestStamp > tracked.expiry) {
+      answer(encodePostponed(coordinator.newestStamp));
+      return;
+    }
     const told = new ServedTransaction({
       coordinator,
       outcomes,
       tracked,
-      firstRow: firstRowOf(rows),
-      learner,
       answer,
       deadlineMs,
       view: this.runs.routeView,
     });
-    if (!told.mayRun()) {
-      told.postpone();
-      return;
-    }
     const run = async (): Promise<void> => {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
-      const isLeased = tracked && this.watchForLease(transactionWrite(standIn, rows, calls), deadlineMs);
-      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isLeased, isOptional, hasExec });
+      const write = { ...transactionWrite(standIn, rows, calls), mayRelay: yields };
+      const isLeased = this.watchForLease(write, { calls, deadlineMs, isOptional, hasExec });
+      const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isLeased, isOptional });
       if (done === LEASED) {
-        told.postpone(NOT_EXPIRED);
+        if (tracked !== undefined)
+          this.runs.relay.leases?.advertise(slotOfRow(firstRowOf(rows)), this.runs.view.nameOf(tracked.origin));
+        answer(YIELDED);
         return;
       }
       // The notice goes first, so that the sender has it before its client sends the next transaction.
@@ -331,14 +396,7 @@ export class TransactionRunner {
     rows: MarkedRows,
     calls: readonly RowCommand[],
     deadlineMs: number,
-    {
-      told,
-      lacked,
-      isLeased,
-      isInParts = false,
-      isOptional = false,
-      hasExec = false,
-    }: Partial<LocalTransactionOptions>,
+    { told, lacked, isLeased, isInParts = false, isOptional = false }: Partial<LocalTransactionOptions>,
   ): Promise<Transacted> {
     if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
@@ -354,7 +412,6 @@ export class TransactionRunner {
       isLeased,
       isInParts,
       isOptional,
-      hasExec,
     });
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', (isRestart) => {
       // A query may take longer than the request timeout. But a node that has forwarded the script would not wait.
@@ -364,7 +421,6 @@ export class TransactionRunner {
     client.wholeAnswers = undefined;
     switch (outcome) {
       case 'committed':
-        if (told !== undefined) told.isCommitted = true;
         this.server.keyspace.changes += local.last.changed.size;
         this.server.notify.publish(local.last.notes);
         return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
@@ -391,7 +447,13 @@ function needsParts({ reply, written }: TransactionReply): boolean {
 /** Describes a transaction for `route`. */
 export function transactionWrite(client: Client, rows: MarkedRows, calls: readonly RowCommand[]): TransactionWrite {
   const mayForward = isForwardable(rows, calls.length) && !mustRunHere(client, calls);
-  return { kind: 'transaction', rows: [...rows.keys()], isForwardable: mayForward, missingRow: undefined };
+  return {
+    kind: 'transaction',
+    rows: [...rows.keys()],
+    isForwardable: mayForward,
+    missingRow: undefined,
+    mayRelay: true,
+  };
 }
 
 /**

@@ -53,8 +53,8 @@ export class TransactionSteps implements OpTaskDeps {
     this.startSoon(new OpTask(this, { row, op, deadlineMs, ended }));
   }
 
-  /** Serves a step that another node has forwarded. */
-  serve(payload: Uint8Array, answer: Answer): void {
+  /** Serves a step that another node has forwarded. `advertise` tells that node of a lease on the step's slot. */
+  serve(payload: Uint8Array, answer: Answer, advertise: (slot: number) => void): void {
     let request: ReturnType<typeof decodeRowOp>;
     try {
       request = decodeRowOp(Buffer.from(payload));
@@ -65,6 +65,7 @@ export class TransactionSteps implements OpTaskDeps {
     }
     const { row, op, leftMs, asker: learner } = request;
     const { coordinator } = this;
+    advertise(slotOfRow(row));
     if (!this.options.forwarder.takesForwarded(slotOfRow(row))) {
       answer(NOT_BEGUN);
       return;

@@ -96,6 +96,8 @@ const FIRST_RELEASE = {
   detours: 'next',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
   corrections: 'next',
+  /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */
+  parcels: 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

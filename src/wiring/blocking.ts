@@ -19,7 +19,7 @@ export const blockingModule = defineClusterModule({
       peers,
       nowMs: () => monotonicMs(env.clock),
       want: (rows, durationMs) => needs.feeds.interest.want(rows, durationMs),
-      isAwaited: (row) => server.blocked.table.has(row),
+      isAwaited: (row) => waits.isAwaited(row),
       poll: (row) => waits.poll(row),
     });
     const waits = new ClusterWaits({ server, rows: needs.runner.runner, watch });

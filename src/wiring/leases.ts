@@ -3,7 +3,7 @@
 import { defineClusterModule } from '../kernel/module.ts';
 import { ROW_LEASES } from '../repl/coordinator/coordinator.ts';
 import { LEASEHOLDERS } from '../repl/forwarding/forward.ts';
-import { LEASE, LEASE_NEWS } from '../repl/lease/lease-message.ts';
+import { decodeMessage, kind, LEASE, LEASE_NEWS } from '../repl/lease/lease-message.ts';
 import { LatePeers } from '../repl/lease/late-peers.ts';
 import { Leases } from '../repl/lease/leases.ts';
 import { coordinatorModule } from './coordinator.ts';
@@ -11,6 +11,9 @@ import { feedsModule } from './feeds.ts';
 import { repairModule } from './repair.ts';
 import { replicaModule } from './replica.ts';
 import { fewDifferences } from '../repl/repair/few-differences.ts';
+import { WORK_LEASES } from '../repl/lease/round-work.ts';
+import { FIRST_HOMES } from '../repl/replica/wide-homes.ts';
+import { whenInEpoch } from '../repl/lease/later-epochs.ts';
 
 export const leasesModule = defineClusterModule({
   name: 'leases',
@@ -31,9 +34,11 @@ export const leasesModule = defineClusterModule({
       trees,
       know,
       late: new LatePeers(keeper, env.timers),
-      hadLeases: (member) => bus.lastCapabilitiesOf(keeper.nameOf(member))?.has('leases') !== false,
-      isAllowed: ({ isWide }) =>
-        config.get('cluster-journals') !== 'no' && (!isWide || config.get('cluster-journals') === 'all'),
+      hadRelay: (member) => bus.lastCapabilitiesOf(keeper.nameOf(member))?.has('parcels') !== false,
+      isAllowed: ({ isWide, home }) =>
+        isWide
+          ? config.get('cluster-journals') === 'all' && (home < FIRST_HOMES || !config.get('preserve-downgrade'))
+          : config.get('cluster-journals') !== 'no',
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
       differences: (member, slots, timeoutMs) => fewDifferences({ env, view: keeper, peers }, member, slots, timeoutMs),
       suspect: (member, slots) => entropy.suspect(member, slots),
@@ -41,12 +46,21 @@ export const leasesModule = defineClusterModule({
     });
     hooks.provide(ROW_LEASES, leases);
     hooks.provide(LEASEHOLDERS, leases);
+    hooks.provide(WORK_LEASES, leases);
     bus.onHealth((name, isHealthy) => leases.met(name, isHealthy));
-    peers.serve(LEASE, (message, { from }) => {
+    peers.serve(LEASE, (message, { from, epoch }) => {
       const sender = keeper.topology?.members.find(({ identity }) => identity === from)?.id ?? 0;
-      return new Promise((answer) => leases.answer(message, sender, answer));
+      return new Promise((answer) =>
+        whenInEpoch({ env, view: keeper }, epoch, (isThere) =>
+          isThere ? leases.answer(message, sender, answer) : answer(Uint8Array.of(0)),
+        ),
+      );
     });
-    peers.hear(LEASE_NEWS, (message) => leases.hear(message));
+    peers.hearBytes(LEASE_NEWS, ({ message: { payload, epoch } }) => {
+      const message = decodeMessage(payload);
+      if (message.kind === kind.WANTED) whenInEpoch({ env, view: keeper }, epoch, () => leases.hear(message));
+      else leases.hear(message);
+    });
     return { leases, stop: () => leases.close() };
   },
 });

@@ -52,6 +52,7 @@ export const replicaModule = defineClusterModule({
     });
     copies.deltas.maxBytes = server.memoryPlan.otherCacheBytes;
     const replica: Replica = new Replica({
+      values: engine,
       env,
       hooks,
       store: engine,

@@ -8,7 +8,7 @@ import { COMPAT_ON_THREE_NODES } from './suites.ts';
 /** The simulations of batches, leases, hedging and one failure. */
 const PROTOCOLS = [
   ['batches', 'batch-faults', 'pipelines', 'shared-claims', 'silent-replica'],
-  ['journal', 'journal-flush', 'wide-journal', 'lease-failures', 'lease-opening', 'moving-leases'],
+  ['journal', 'journal-flush', 'wide-journal', 'lease-failures', 'lease-opening', 'moving-leases', 'relay'],
   ['hedging', 'late-node', 'one-failure', 'unchosen-deltas'],
 ].flat();
 

@@ -12,9 +12,12 @@ void test('a script is sent whole until the member has run it, and again when it
   assert.ok(command !== undefined);
   const call = { command, args: Args.of('evalsha', sha, '0'), database: 0 };
   const sent = new SentScripts(server.scripts, dispatcher.table);
-  const names = (member: number): string[] => sent.callsFor(member, [call, call]).map((each) => each.command.name);
+  const names = (member: number): string[] =>
+    sent
+      .senderTo(member)([call, call])
+      .map((each) => each.command.name);
   assert.deepEqual(names(2), ['eval', 'evalsha'], 'once in a transaction');
-  assert.equal(sent.callsFor(2, [call])[0]?.args.text(1), 'return 1');
+  assert.equal(sent.senderTo(2)([call])[0]?.args.text(1), 'return 1');
   sent.ran(2, [call], [1]);
   assert.deepEqual(names(2), ['evalsha', 'evalsha']);
   assert.deepEqual(names(3), ['eval', 'evalsha'], 'another member');

@@ -90,20 +90,31 @@ void test('a transaction and its reply come back as they were', () => {
   );
   fc.assert(
     fc.property(request, rows, version, fc.uint8Array({ maxLength: 90 }), (given, marked, at, noise) => {
-      const { isResp3, leftMs, learner } = given;
+      const { isResp3, leftMs, isExec: yields } = given;
       const named = new Map(
         Object.entries(marked).map(([key, marks]) => [`\x01\x02\0${Buffer.from(key).toString('latin1')}\0`, marks]),
       );
       const commands = given.commands.map(({ database, words }) => ({ database, args: Args.of(...words) }));
-      const bytes = encodeTransaction({ isResp3, leftMs, learner, rows: named, commands });
+      const bytes = encodeTransaction({ isResp3, leftMs, yields, rows: named, commands });
       const read = decodeTransaction(bytes);
-      assert.deepEqual([read.isResp3, read.leftMs, read.learner, read.rows], [isResp3, leftMs, learner, named]);
+      assert.deepEqual([read.isResp3, read.leftMs, read.yields, read.rows], [isResp3, leftMs, yields, named]);
+      const withLearner = Uint8Array.of(
+        3,
+        (bytes[1] as number) | 2,
+        ...bytes.subarray(2, 6),
+        0,
+        0,
+        0,
+        7,
+        ...bytes.subarray(6),
+      );
+      assert.deepEqual(decodeTransaction(withLearner).rows, named, 'the request of an earlier release');
       assert.deepEqual(
         read.commands.map((each) => [each.database, wordsOf(each.args)]),
         commands.map((each) => [each.database, wordsOf(each.args)]),
       );
       assert.throws(() => decodeTransaction(bytes.subarray(0, -1)), DamagedError);
-      const empty = encodeTransaction({ isResp3, leftMs, learner, rows: new Map(), commands });
+      const empty = encodeTransaction({ isResp3, leftMs, rows: new Map(), commands });
       assert.throws(() => decodeTransaction(empty), DamagedError);
       try {
         decodeTransaction(Uint8Array.of(3, ...noise));

@@ -25,6 +25,7 @@ const HEALTHY: RouteView = {
   replicasOf: () => [1, 2, 3],
   isPrompt: () => true,
   leaseholderOf: () => undefined,
+  leaseOf: () => undefined,
   coordinatorOf: (slot) => must([2, 3, 1][slot], 'a slot of the test'),
   affinityOf: () => undefined,
   keepsSiblings: () => false,
@@ -42,10 +43,13 @@ function set(changes: Partial<CommandWrite> = {}): CommandWrite {
 
 function multi(slots: readonly number[], changes: Partial<TransactionWrite> = {}): TransactionWrite {
   const rows = slots.map((slot, i) => keyIn(slot, `k${i}`));
-  return { kind: 'transaction', rows, isForwardable: true, missingRow: undefined, ...changes };
+  return { kind: 'transaction', rows, isForwardable: true, missingRow: undefined, mayRelay: true, ...changes };
 }
 
-const leaseAt = (member: number): Partial<RouteView> => ({ leaseholderOf: () => member });
+const leaseAt = (holder: number, has = (_slot: number): boolean => true): Partial<RouteView> => ({
+  leaseholderOf: (slot) => (has(slot) ? holder : undefined),
+  leaseOf: (slot) => (has(slot) ? { holder, home: 0, has } : undefined),
+});
 const contendedAt = (member: number): Partial<RouteView> => ({ affinityOf: () => member });
 const SET_NX = { access: 'overwrite', looksAtOldValue: () => true } as const;
 const LONG = Args.of('SET', 'k', 'v'.repeat(20_000));
@@ -95,15 +99,24 @@ const CASES: readonly Case[] = [
   ['MULTI across slots', multi([0, 1]), {}, 'two-phase-commit', HERE, /several slots/],
   ['MULTI in one slot', multi([1, 1]), contendedAt(2), 'two-phase-commit', 3, /one slot/],
   ['MULTI under one lease', multi([0, 1]), { ...leaseAt(3), ...contendedAt(2) }, 'lease', 3, /lease/],
-  ['MULTI under two leases', multi([0, 1]), { leaseholderOf: (slot) => slot + 2 }, 'two-phase-commit', HERE, /several/],
   [
-    'MULTI partly under a lease',
-    multi([0, 1]),
-    { leaseholderOf: (slot) => [3][slot] },
+    'MULTI that its lease has declined',
+    multi([0, 1], { mayRelay: false }),
+    leaseAt(3),
     'two-phase-commit',
-    HERE,
-    /several/,
+    3,
+    /writes all/,
   ],
+  [
+    'MULTI under the lease of an earlier release',
+    multi([0, 1]),
+    { leaseholderOf: () => 3 },
+    'two-phase-commit',
+    3,
+    /writes all/,
+  ],
+  ['MULTI under two leases', multi([0, 1]), { leaseholderOf: (slot) => slot + 2 }, 'two-phase-commit', HERE, /several/],
+  ['MULTI partly under a lease', multi([0, 1]), leaseAt(3, (slot) => slot === 0), 'two-phase-commit', HERE, /several/],
   ['MULTI on contended keys', multi([0, 1]), contendedAt(2), 'two-phase-commit', 2, /contend/],
   ['the same, if that node is no replica', multi([0, 1]), contendedAt(4), 'two-phase-commit', 4, /contend/],
   [

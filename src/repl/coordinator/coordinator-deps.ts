@@ -110,8 +110,6 @@ export interface RowLeases {
    * must end before another node can make the write.
    */
   declined(slot: number, member: MemberId): void;
-  /** Reports that a busy key holds up a pipeline on these slots, which one lease could run in a single round. */
-  noteContention(slots: ReadonlySet<number>): void;
   /** Whether the member's current process is known to support leases. */
   knows(member: MemberId): boolean;
   /** The number of unanswered requests. */

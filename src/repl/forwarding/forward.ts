@@ -37,7 +37,6 @@ import {
   LEARNER,
   UNCERTAIN,
 } from '../coordinator/learner-reply.ts';
-import type { LeasedTransactions } from '../transactions/transaction-run.ts';
 import type { Outcomes, Tracking } from './outcomes.ts';
 import { decodePostponed, encodeTracked } from './tracked-request.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
@@ -105,7 +104,7 @@ export const FORWARD = method({
   answer: wire.rest,
 });
 
-type ForwarderLeases = Pick<RowLeases, 'leaseholderOf' | 'declined'> & LeasedTransactions;
+type ForwarderLeases = Pick<RowLeases, 'leaseholderOf' | 'declined'>;
 
 /** Writes to leased slots are forwarded to the leaseholder. */
 export const LEASEHOLDERS = hook<ForwarderLeases>('leaseholders', 'cluster');
@@ -234,6 +233,7 @@ export class Forwarder implements Asker<Underway> {
         task.recovery,
         change.postponed,
         change.runMs < 2 * this.view.patienceMs(change.target),
+        task.anchor,
       );
       change.payload = change.tracking === undefined ? request : encodeTracked(change.tracking, request);
     }
@@ -367,7 +367,7 @@ export class Forwarder implements Asker<Underway> {
     const slot = slotOfRow(change.row);
     this.leases?.declined(slot, change.target);
     const next = this.coordinatorOf(slot, change.declined);
-    if (next === this.view.self) {
+    if (next === this.view.self || change.task.redirect?.(next) === false) {
       change.end();
       change.task.runHere();
       return;
@@ -411,7 +411,7 @@ export class Forwarder implements Asker<Underway> {
     assert(old.place < 0, 'a request is sent again only after its last attempt has ended');
     old.isOver = true;
     if (this.nowMs() >= clientDeadlineMs) task.failed('no-quorum');
-    else if (target === this.view.self) task.runHere();
+    else if (target === this.view.self || task.redirect?.(target) === false) task.runHere();
     else {
       const change = new Underway(row, request, task, clientDeadlineMs, target);
       change.postponed = old.postponed;

@@ -3,8 +3,8 @@
  * client's node (the origin), as the write's coordinator, and as a replica that keeps the key's recent history (its
  * lineage).
  *
- * The origin looks for a write of one key in that key's lineage. It looks for a transaction in the lineages of the
- * journals whose leases may have run the transaction (outcome-finder.ts). A two-phase commit is decided in a
+ * The origin looks for a write of one key in that key's lineage. It looks for a parcel or a transaction in the
+ * lineages of the journals whose leases may have run it (outcome-finder.ts). A two-phase commit is decided in a
  * transaction record that the origin cannot know. So before it commits, the coordinator announces its answer and its
  * lock, which names that record, to the origin. The origin agrees only if it is still waiting for the transaction. If
  * the answer is then lost, the origin reads the record.
@@ -44,6 +44,7 @@ import { AnnouncedCommits, OPEN_REQUESTS } from './announced-commits.ts';
 import { collectEdges } from './edge-queries.ts';
 import { RequestWindows } from './request-windows.ts';
 import { modifiedBeforeFlush } from './flush-gaps.ts';
+import { FIRST_HOMES } from '../replica/wide-homes.ts';
 
 const wireLock = wire.field<RowLock>(
   (writer, lock) => {
@@ -204,7 +205,14 @@ export class Outcomes {
    * to be sent without them. Otherwise the caller must call `release` when it stops waiting for the answer.
    * `isShort` says that the request takes no time worth mentioning to send and to run.
    */
-  track(target: MemberId, row: RowName, kind: WriteKind, postponed: number, isShort = false): Tracking | undefined {
+  track(
+    target: MemberId,
+    row: RowName,
+    kind: WriteKind,
+    postponed: number,
+    isShort = false,
+    anchor?: number,
+  ): Tracking | undefined {
     // All nodes that are not members have the id 0, so one of them could take another's receipt for its own.
     const isMember = this.deps.view.self !== 0;
     const id = isMember && postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
@@ -217,7 +225,7 @@ export class Outcomes {
       origin: this.deps.view.self,
       id,
       expiry: this.windows.expiryOf(target, id, windowMs, env.clock.wallMs()),
-      anchor: kind === 'row' ? NO_ANCHOR : this.anchorOf(row),
+      anchor: kind === 'row' ? NO_ANCHOR : (anchor ?? this.anchorOf(row)),
       kind,
       row,
       beganMs,
@@ -321,13 +329,6 @@ export class Outcomes {
   // --- as the coordinator ------------------------------------------------------------------------------------------
 
   /**
-   * Returns the home slot of the wide lease that would cover the key, or `NO_ANCHOR` if no wide lease could cover it.
-   */
-  anchorOf(row: RowName): number {
-    return this.spans.of([slotOfRow(row)])?.home ?? NO_ANCHOR;
-  }
-
-  /**
    * Asks the client's node whether a forwarded transaction may commit under this lock, with this answer. Resolves to
    * false if that node refuses, is late, or does not respond.
    */
@@ -366,6 +367,12 @@ export class Outcomes {
   private edgesFor(query: EdgeQuery): Uint8Array {
     this.edges.flush();
     return this.edges.log.answer(query, this.nowMs());
+  }
+
+  /** Returns the home slot of the wide lease under which an earlier release would run a transaction on the key. */
+  private anchorOf(row: RowName): number {
+    const home = this.spans.around(slotOfRow(row))?.home ?? NO_ANCHOR;
+    return home < FIRST_HOMES ? home : NO_ANCHOR;
   }
 
   private isAble(member: MemberId): boolean {

@@ -41,6 +41,10 @@ export interface ForwardTask {
   readonly recovery?: WriteKind | 'read' | undefined;
   /** The first key, if the request is a transaction. */
   readonly firstRow?: RowName;
+  /** The home slot of the lease, if the request is for one. */
+  readonly anchor?: number;
+  /** Called before the request is sent again. If it returns false, `runHere` is called instead. */
+  redirect?(member: MemberId): boolean;
   /**
    * Called with the other node's answer in payload[start, end), which is valid only during the call. It is never called
    * for an answer that declines the request (`NOT_NOW`).

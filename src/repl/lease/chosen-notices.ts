@@ -14,7 +14,7 @@ import { LEASE_LIMITS } from './lease-limits.ts';
  * If a journal entry writes more rows than this, the leaseholder tells the other replicas at once that it is chosen.
  * They can then write those rows before the next entry arrives.
  */
-const MAX_ROWS = 8;
+const MAX_ROWS = 48;
 
 export interface NoticeDeps {
   /** Sends CHOSEN for this entry to the other replicas. */

@@ -180,8 +180,6 @@ export interface LeaseCoreOptions {
   readonly replicas: Replicas;
   /** True if the lease covers all slots that have the replicas `replicas`; false if it covers a single slot. */
   readonly isWide: boolean;
-  /** The previous leaseholder of the slot has offered the lease to this node. */
-  readonly isTransfer: boolean;
   /** Whether this node may open a journal for the slots now. Must have no side effects. */
   mayOpen(): boolean;
   /** Whether a repair of differing rows is worth trying now. Must have no side effects. */
@@ -267,6 +265,11 @@ export class LeaseCore {
     return this.journalId !== undefined && !this.hasRepaired;
   }
 
+  /** Whether the journal `id` is being closed for a repair, or has been. */
+  get isBetweenJournals(): boolean {
+    return this.hasRepaired && (this.current === 'repairing' || this.current === 'opening');
+  }
+
   get mayStartRound(): boolean {
     return this.current === 'open' && this.round === 'none';
   }
@@ -317,9 +320,9 @@ export class LeaseCore {
   // --- events ------------------------------------------------------------------------------------------------------
 
   /** Counts a transaction for the periodic review of the lease. It bypasses `step` to avoid allocating an event. */
-  countTransaction(nowMs: number): void {
+  countTransaction(nowMs: number, count = 1): void {
     this.lastTransactionMs = nowMs;
-    this.transactions++;
+    this.transactions += count;
   }
 
   /** Counts single-key writes for the periodic review of the lease. */
@@ -428,14 +431,13 @@ export class LeaseCore {
 
   /**
    * Whether this node may open the journal only after all other replicas have agreed to hold their writes back (HOLD).
-   * That is required for a wide lease, because the other replicas coordinate some of its keys. It is also required when
-   * a lease is transferred, because another replica has coordinated the slot until now.
+   * That is required for a wide lease, because the other replicas coordinate some of its keys.
    *
-   * In all other cases the other replicas make only fast-path writes to the slot, and this node does not insist on
+   * For one slot, the other replicas make only fast-path writes to the slot, and this node does not insist on
    * their answers. If such a write slips through, the replicas' rows differ, and the lease is tried again later.
    */
   private get needsHolds(): boolean {
-    return this.options.isWide || this.options.isTransfer;
+    return this.options.isWide;
   }
 
   private start(state: 'acquiring' | 'holding', nowMs: number): void {

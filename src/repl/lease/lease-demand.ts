@@ -1,37 +1,22 @@
 /**
- * Counts the transactions on each span, to decide where a lease pays off and which node should hold it. A span is the
+ * Counts the transactions on each span, to decide where a lease pays off. A span is the
  * set of slots that one lease covers (replica/span.ts).
  */
 
-import type { MemberId } from '../../cluster/member.ts';
 import { msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Span } from '../replica/span.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 
-/**
- * The thresholds at which a lease starts or moves to another node. Simulations change them, so that both happen often.
- */
+/** The thresholds at which a lease starts. Simulations change them, so that it happens often. */
 export const thresholds = {
   /** A lease on one slot starts after this many transactions on the slot in quick succession. */
   oneSlot: 4,
   /** A wide lease starts after this many multi-slot transactions in quick succession. */
   wide: 32,
-  /**
-   * The lease of a slot is offered to another node once that node's clients dominate the slot's transactions. This is
-   * the score (`Demand.lead`) that the node must reach; each of its transactions adds 1, and any other subtracts 3.
-   */
-  transferLead: 16,
-  /** How long a lease stays in place after a transfer, so that it does not bounce between nodes. */
-  transferCooldownMs: 10_000,
+  /** It also starts after this many writes have met another write of their key at one coordinator. */
+  collisions: 32,
 };
-
-/**
- * The leaseholder keeps a score for the node whose clients send most transactions, to decide whether to offer it the
- * lease. Each transaction from that node adds 1, and each from another node subtracts this much. So the score grows
- * only if the node sends over three quarters of the transactions.
- */
-const LEAD_LOST = 3;
 
 /**
  * The maximum number of slots and slot sets for which transactions are counted. When it is reached, all counts are
@@ -39,12 +24,26 @@ const LEAD_LOST = 3;
  */
 const MAX_TRACKED = 4_096;
 
+/** The coordinators of fewer contended slots combine their writes about as well as a lease does. */
+const MIN_CONTENDED_SLOTS = 3;
+/** Among more writes, collisions are mere chance. The review of an open lease is more lenient, so that it does not flap. */
+const MAX_WRITES_PER_COLLISION = 25;
+
+/** Collisions without a long gap. `writes` is the node's count of writes at the first of them. */
+interface Collisions {
+  readonly writes: number;
+  readonly slots: Set<number>;
+  count: number;
+  lastMs: number;
+}
+
 interface Demand {
+  collisions: Collisions | undefined;
   /** The number of consecutive transactions without a long gap. `lastMs` is the time of the last of them. */
   count: number;
   lastMs: number;
   /**
-   * Until this time, a single transaction is enough to start a lease, because a lease on these slots has just ended.
+   * Until this time, a single transaction or collision is enough to start a lease, because one has just ended or been wanted.
    */
   eagerUntilMs: number;
   /** No lease is started before this time. */
@@ -55,10 +54,6 @@ interface Demand {
    * several such requests from each doubling the backoff.
    */
   revoked: Version;
-  /** The node whose clients have lately sent most transactions. `lead` measures how far it is ahead of the others. */
-  mainOrigin: MemberId;
-  lead: number;
-  noTransferUntilMs: number;
   /**
    * When this node last asked the leaseholder to announce chosen entries without delay, because a read was waiting for
    * that news (the message AWAITED).
@@ -79,7 +74,27 @@ export class LeaseDemand {
     demand.lastMs = nowMs;
     const isWanted =
       demand.count >= (span.isWide ? thresholds.wide : thresholds.oneSlot) || nowMs < demand.eagerUntilMs;
-    if (!isWanted || nowMs < demand.backoffUntilMs) return false;
+    return isWanted && this.mayTry(demand, nowMs);
+  }
+
+  /** Counts a write that has met another of its key. `writes` counts all writes of this node. Returns as `noteTransaction`. */
+  noteCollision(span: SpanKey, slot: number, writes: number, nowMs: number): boolean {
+    const demand = this.demandOf(span, nowMs);
+    if (nowMs < demand.eagerUntilMs) return this.mayTry(demand, nowMs);
+    if (nowMs - (demand.collisions?.lastMs ?? nowMs) > LEASE_LIMITS.maxGapMs) demand.collisions = undefined;
+    const seen = (demand.collisions ??= { writes, slots: new Set(), count: 0, lastMs: nowMs });
+    seen.slots.add(slot);
+    seen.lastMs = nowMs;
+    if (++seen.count < thresholds.collisions) return false;
+    demand.collisions = undefined;
+    const isFrequent = writes - seen.writes <= MAX_WRITES_PER_COLLISION * seen.count;
+    if (!isFrequent || seen.slots.size < MIN_CONTENDED_SLOTS) return false;
+    demand.eagerUntilMs = nowMs + LEASE_LIMITS.maxGapMs;
+    return this.mayTry(demand, nowMs);
+  }
+
+  private mayTry(demand: Demand, nowMs: number): boolean {
+    if (nowMs < demand.backoffUntilMs) return false;
     // Start the backoff now, so that the next attempt to acquire the lease has to wait if this attempt fails.
     demand.backoffUntilMs = nowMs + demand.backoffMs;
     return true;
@@ -93,6 +108,7 @@ export class LeaseDemand {
     const demand = this.demandOf(span, nowMs);
     demand.count = Math.max(0, demand.count - 1);
     demand.eagerUntilMs = 0;
+    if (demand.collisions !== undefined) demand.collisions.count = Math.max(0, demand.collisions.count - 1);
   }
 
   /**
@@ -102,23 +118,6 @@ export class LeaseDemand {
    */
   noteEnded(span: SpanKey, lastMs: number): void {
     this.demandOf(span, lastMs).eagerUntilMs = lastMs + LEASE_LIMITS.idleMs;
-  }
-
-  /** Counts a leased transaction from a client of `origin`. Returns true if that node should hold the lease. */
-  noteOrigin(span: SpanKey, origin: MemberId, nowMs: number): boolean {
-    const demand = this.demandOf(span, nowMs);
-    demand.lead += origin === demand.mainOrigin ? 1 : -LEAD_LOST;
-    if (demand.lead <= 0) {
-      demand.mainOrigin = origin;
-      demand.lead = 1;
-    }
-    demand.lead = Math.min(demand.lead, thresholds.transferLead);
-    return demand.lead === thresholds.transferLead && nowMs >= demand.noTransferUntilMs;
-  }
-
-  /** Records that this node has offered the lease or has been offered it, and starts the cooldown between transfers. */
-  noteTransfer(span: SpanKey, nowMs: number): void {
-    this.demandOf(span, nowMs).noTransferUntilMs = nowMs + thresholds.transferCooldownMs;
   }
 
   /**
@@ -159,15 +158,13 @@ export class LeaseDemand {
     if (demand === undefined) {
       if (demands.size >= MAX_TRACKED) demands.clear();
       demand = {
+        collisions: undefined,
         count: 0,
         lastMs: nowMs,
         eagerUntilMs: 0,
         backoffUntilMs: 0,
         backoffMs: LEASE_LIMITS.minBackoffMs,
         revoked: ZERO_VERSION,
-        mainOrigin: 0,
-        lead: 0,
-        noTransferUntilMs: 0,
         awaitedMs: Number.NEGATIVE_INFINITY,
       };
       demands.set(key, demand);

@@ -28,8 +28,8 @@ export interface LeaseDeps {
   readonly replica: Replica;
   readonly trees: HashTrees;
   readonly late: LatePeers;
-  /** Whether the member supported leases when it was last connected, or has not been connected yet. */
-  hadLeases(member: MemberId): boolean;
+  /** Whether the member could relay when it was last connected, or has not been connected yet. */
+  hadRelay(member: MemberId): boolean;
   /** Whether the setting `cluster-journals` allows a lease on the slots of `span`. */
   isAllowed(span: Span): boolean;
   /** Computes the slot's Merkle hashes if they are unknown. The promise resolves even if the computation fails. */

@@ -5,8 +5,7 @@
  * A wait for another node ends as soon as that node is late, which measured round trips decide (late-peers.ts). The limits
  * here apply only to a node that answers promptly and yet does not finish, or to a lost notice.
  *
- * How long a request waits for a journal at a replica is decided one layer below, in replica/waiting-line.ts. The
- * cooldown after a transfer is among the `thresholds` of lease-demand.ts, because simulations change it.
+ * How long a request waits for a journal at a replica is decided one layer below, in replica/waiting-line.ts.
  */
 
 export const LEASE_LIMITS = {
@@ -41,6 +40,8 @@ export const LEASE_LIMITS = {
    * Writes queue meanwhile.
    */
   hashWaitMs: 50,
+  /** How long a message waits for the topology of its sender (later-epochs.ts). */
+  epochWaitMs: 30,
   /**
    * The timeout of the requests that a node sends to the other replicas to acquire a lease (HOLD and SAME). It is a
    * little above the 400 ms after which a silent peer counts as unhealthy.
@@ -77,14 +78,18 @@ export const LEASE_LIMITS = {
    * leaseholder is, and would otherwise pass the write back and forth at full speed.
    */
   passOnMs: 1,
+  /** The longest that a small parcel or round waits for the senders of the one before it (commit-delay.ts). */
+  commitDelayMs: 8,
+  /** How long a node relays to a lease that it has only heard of, after the last sign of it (heard-leases.ts). */
+  heardMs: 500,
 
   // --- commit notices (chosen-notices.ts) ---
 
   /**
    * How long the leaseholder waits before it tells the other replicas that a small entry is chosen. If another entry
-   * follows in that time, it carries the news, which saves a message.
+   * follows in that time, it carries the news, which saves a message. It outlasts the commit delay.
    */
-  noticeDelayMs: 2,
+  noticeDelayMs: 10,
   /**
    * Once a read at another replica has had to wait to learn that an entry is chosen, the leaseholder announces chosen
    * entries without delay for this long.

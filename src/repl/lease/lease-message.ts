@@ -10,12 +10,14 @@
  * 3 WANTED     a request waits for rows of the journal with this id; please close it
  * 4 HOLD       request: finish your writes to the wide span, and start no more until RELEASE.
  *              Answer: u8 1 | u64 newest stamp of the replica's clock, or u8 0. A further u8 1 says that the replica
- *              holds, but has no Merkle hashes to compare yet; it refuses a candidate without `rejoining` instead.
+ *              holds, but has no Merkle hashes to compare yet. A candidate without `parcels` is refused.
  * 5 RELEASE    the hold is over: the journal is open, or the attempt has failed
  * 6 HOLD_SLOT  request: the same as HOLD, for this slot only
- * 7 OFFER      the holder of the journal with this id invites the receiver to take the slot's lease over
+ * 7            is ignored; with it, earlier releases invite the receiver to take the slot's lease over
  * 8 AWAITED    a read waits for CHOSEN; please send it without delay
  * 9 RENEW      the sender cannot accept the journal with this id, whose opening it has missed; please open it anew
+ * 10 HELD      the member whose number is the version's actor has the wide lease; please relay to it
+ * 11 HELD_SLOT the same, for this slot only
  * ```
  */
 
@@ -33,9 +35,10 @@ export const kind = {
   HOLD: 4,
   RELEASE: 5,
   HOLD_SLOT: 6,
-  OFFER: 7,
   AWAITED: 8,
   RENEW: 9,
+  HELD: 10,
+  HELD_SLOT: 11,
 } as const;
 
 export interface LeaseMessage {
@@ -63,7 +66,7 @@ export const LEASE = method({
   since: 'f7e18b6',
   needs: 'leases',
   route: 'leaseholder → replicas',
-  purpose: 'acquire or transfer a lease',
+  purpose: 'acquire a lease',
   request: { encode: encodeMessage, decode: decodeMessage },
   answer: wire.rest,
 });
@@ -74,6 +77,6 @@ export const LEASE_NEWS = notice({
   since: 'f7e18b6',
   needs: 'leases',
   route: 'leaseholder ↔ replicas',
-  purpose: 'report chosen entries; offer, renew or end a lease',
+  purpose: 'report chosen entries; advertise, renew or end a lease',
   request: { encode: encodeMessage, decode: decodeMessage },
 });

@@ -6,7 +6,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { journalRowOf } from '../../keyspace/rows/row-name.ts';
-import { compareVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { must } from '../../util/assert.ts';
 import {
   decodeJournal,
@@ -34,6 +34,7 @@ import type { PastJournals } from './past-journals.ts';
 import { compareRows, hasHashes } from './same-rows.ts';
 import { repairRows, rowsToRepair } from './opening-repair.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
+import type { LeaseAddress, RoundWork } from './round-work.ts';
 
 /** How often the write that opens a journal is made, while other proposers leave its outcome unknown. */
 const MAX_OPENING_WRITES = 3;
@@ -50,19 +51,21 @@ export interface LeaseTable {
   backOff(lease: Lease): void;
   ended(lease: Lease): void;
   revoke(home: number, id: Version): void;
+  handOn(work: RoundWork): void;
 }
 
 export interface LeaseTerms {
   readonly span: Span;
   readonly replicas: Replicas;
-  /** The previous leaseholder of the slot has offered the lease to this node. */
-  readonly isTransfer: boolean;
+  /** The journal in which the lease has run so far. */
+  readonly follows?: Version | undefined;
 }
 
 export class Lease {
   readonly span: Span;
   readonly replicas: Replicas;
-  readonly isTransfer: boolean;
+  readonly follows: Version | undefined;
+  readonly address: LeaseAddress;
   readonly core: LeaseCore;
   /** Queues the writes to the lease's slots, and runs them while the lease is open. */
   readonly holder: Leaseholder;
@@ -75,22 +78,24 @@ export class Lease {
   /** The earlier journals that this lease's entries must still list. */
   private past: readonly PastJournal[] = [];
   private hasServed = false;
+  private hadWork = false;
+  private isOutdated = false;
   private whenEnded: (() => void) | undefined = undefined;
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(deps: LeaseDeps, table: LeaseTable, { span, replicas, isTransfer }: LeaseTerms) {
+  constructor(deps: LeaseDeps, table: LeaseTable, { span, replicas, follows }: LeaseTerms) {
     const { view, replica } = deps;
     this.deps = deps;
     this.table = table;
     this.span = span;
     this.replicas = replicas;
-    this.isTransfer = isTransfer;
+    this.follows = follows;
+    this.address = { holder: view.self, home: span.home, has: span.has };
     this.core = new LeaseCore({
       self: view.self,
       replicas,
       isWide: span.isWide,
-      isTransfer,
       mayOpen: () => table.mayOpen(span, replicas),
       mayRepair: () => this.nowMs() >= table.nextRepairMs,
       isTopologyUnchanged: () => view.replicas(span.home) === replicas && replica.journals.spans.isInForce(span),
@@ -133,6 +138,32 @@ export class Lease {
       else resolve();
       this.step({ kind: 'close' });
     });
+  }
+
+  submit(work: RoundWork): void {
+    this.hadWork = true;
+    this.holder.submit(work);
+  }
+
+  /** Closes the journal, because its slots or their replicas have changed. */
+  outdate(): void {
+    this.isOutdated = true;
+    this.step({ kind: 'close' });
+  }
+
+  /** Whether the lease goes on in a new journal, for the slots that it has by then. Its queue is kept for that. */
+  get goesOn(): boolean {
+    return this.isOutdated && this.hadWork && this.nowMs() - this.core.usedMs < LEASE_LIMITS.maxGapMs;
+  }
+
+  /** Whether the lease has left this journal behind, so that a wish to close it is no reason to end. */
+  isPast(id: Version): boolean {
+    const earlier = this.core.isBetweenJournals ? this.core.id : this.follows;
+    return earlier !== undefined && equalVersions(id, earlier);
+  }
+
+  get takesWork(): boolean {
+    return this.core.acceptsTransactions || this.goesOn;
   }
 
   /** Whether this node's replica has seen the lease's journal closed or replaced. */
@@ -357,9 +388,9 @@ export class Lease {
       submit: (row, task, deadlineMs) => coordinator.submit(row, task, deadlineMs),
       tell: (version) => notifyReplicas(deps, view.replicas(home), { kind: kind.CHOSEN, slot: home, version }),
       nowMs: () => this.nowMs(),
-      wallMs: () => env.clock.wallMs(),
+      handOn: (work) => this.table.handOn(work),
       atTickEnd: (run) => env.timers.atTickEnd(run),
-      after: (ms, run) => void env.timers.after(ms, run),
+      after: (ms, run) => env.timers.after(ms, run),
       interest: deps.interest,
     };
   }

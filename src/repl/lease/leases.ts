@@ -1,7 +1,7 @@
 /**
- * All leases of this node. This class routes transactions and writes into the leases, starts a lease where transactions
- * or contended pipelines are frequent, and handles the lease messages of other nodes. Each lease then runs by itself
- * (lease-core.ts, lease.ts). The protocol is described in docs/design/lease.md.
+ * All leases of this node. This class routes commands and register writes into the leases, starts a lease where
+ * transactions or collisions are frequent, and handles the lease messages of other nodes. Each lease then runs by
+ * itself (lease-core.ts, lease.ts). The protocol is described in docs/design/lease.md.
  *
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
@@ -9,7 +9,7 @@
 import { Lifetime } from '../../background/lifetime.ts';
 import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { distinctReplicas, type Replicas } from '../../cluster/replicas.ts';
+import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { isInSystem, isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
@@ -17,9 +17,7 @@ import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import { memberWithActor } from '../register/actors.ts';
-import { type Span, spanOfSlot, type WideSpans, withSlots } from '../replica/span.ts';
-import type { TransactionRun } from '../transactions/transaction-run.ts';
-import type { JournalOutcome } from './journal-round.ts';
+import { type Span, spanOfSlot, wideSpan, type WideSpans, withSlots } from '../replica/span.ts';
 import { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, limitMs } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
@@ -34,12 +32,16 @@ import { JOURNAL_WATCHER } from '../replica/replica-journals.ts';
 import { slotCount } from '../replica/slot-list.ts';
 import { surveyJournals } from './journal-survey.ts';
 import { OpeningRepair } from './opening-repair.ts';
-import { coordinatorOrder, hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
+import { hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
+import { HeardLeases } from './heard-leases.ts';
+import type { LeaseAddress, RoundWork, WorkLeases } from './round-work.ts';
+import { FIRST_HOMES } from '../replica/wide-homes.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
 
 /** A node with this many leases does not try to acquire another. */
 const MAX_LEASES = 256;
 
-export class Leases implements RowLeases {
+export class Leases implements RowLeases, WorkLeases {
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
   private readonly follower: LeaseFollower;
@@ -51,6 +53,7 @@ export class Leases implements RowLeases {
   /** The leases that have ended within `handBackMs`. */
   private readonly ended = new Set<Lease>();
   private readonly demand = new LeaseDemand();
+  private readonly heard = new HeardLeases(() => this.nowMs());
   private readonly unsubscribe: () => void;
   /** The journals, by home slot, that this node could not get closed yet, because it had a lease there. */
   private readonly wanted = new Map<number, Version>();
@@ -61,7 +64,7 @@ export class Leases implements RowLeases {
   private isFinishing = false;
   /** During a shutdown, it is called whenever a journal has changed at this node's replica. */
   private onShutdownProgress: (() => void) | undefined = undefined;
-  /** Counters for INFO. */
+  /** Counters for INFO. No lease is borrowed, but programs may still read that field. */
   private readonly counts = { journalsOpened: 0, journalsBorrowed: 0, journalTransactions: 0 };
 
   constructor(deps: LeaseDeps) {
@@ -73,15 +76,15 @@ export class Leases implements RowLeases {
       nextRepairMs: 0,
       mayOpen: (span, replicas) => this.mayOpen(span, replicas),
       drain: (lease) => this.drain(lease),
-      opened: ({ isTransfer, span }) => {
-        if (span.isWide && !isTransfer)
+      opened: ({ follows, span }) => {
+        if (span.isWide && follows === undefined)
           env.log.debug('this node took a wide lease', { event: 'lease', slots: slotCount(span.ranges) });
         this.counts.journalsOpened++;
-        if (isTransfer) this.counts.journalsBorrowed++;
       },
       backOff: ({ span }) => this.demand.backOff(span, LEASE_LIMITS.maxBackoffMs, this.nowMs()),
       ended: (lease) => this.remove(lease),
       revoke: (home, id) => this.follower.revoke(home, id),
+      handOn: (work) => this.submit(work),
     };
     this.follower = new LeaseFollower(deps, this.demand, (home) => this.leases.has(home));
     deps.hooks.provide(JOURNAL_WATCHER, {
@@ -96,19 +99,23 @@ export class Leases implements RowLeases {
       // leaseholder knows which entries a replica has missed, and it may be gone.
       onWideClosed: (home, id, slots) => {
         // The transactions that a failed holder has counted go on, so the next one starts a lease here.
-        if (id.actor !== coordinator.actor && this.follower.promptHolderOf(id) === undefined)
-          this.demand.noteEnded({ home, isWide: true }, this.nowMs());
+        const holder = this.follower.promptHolderOf(id);
+        const span = wideSpan(home, slots);
+        if (holder === undefined && id.actor !== coordinator.actor) this.demand.noteEnded(span, this.nowMs());
+        else if (holder !== undefined && !this.spans.isInForce(span)) this.heard.add(holder, span);
         for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
       },
     });
     surveyJournals(deps);
     coordinator.onChangeEnded.listen(() => this.changeEnded());
     this.unsubscribe = view.onTopology((next, previous) => {
-      this.closeWhere(({ replicas, span }) => view.replicas(span.home) !== replicas || !this.spans.isInForce(span));
+      for (const lease of this.leases.values())
+        if (view.replicas(lease.span.home) !== lease.replicas || !this.spans.isInForce(lease.span)) lease.outdate();
       if (previous !== undefined && next.lost.length > previous.lost.length) this.revokeAll();
     });
     this.life.own(
       env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
+        this.heard.sweep();
         for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
       }),
     );
@@ -139,7 +146,8 @@ export class Leases implements RowLeases {
       const tally = tallyOf(view.replicas(home));
       const staying = tally.members.filter((member) => member !== view.self && isPrompt(view, member));
       const goesOn = tally.isQuorum(tally.maskOf(staying)) && this.follower.promptHolderOf(id) !== undefined;
-      if (goesOn) journals.leave(home);
+      // An earlier release would not find a wide journal beyond the first slots.
+      if (goesOn && (home < FIRST_HOMES || !journals.isWide(home))) journals.leave(home);
       else this.requestClose(home, id);
     }
     if (journals.hasLeftAll) return;
@@ -166,38 +174,60 @@ export class Leases implements RowLeases {
   }
 
   /**
-   * Reports that a member has become healthy or unhealthy. A replica that comes back may have missed the opening of a
-   * journal. One of an earlier release cannot ask for a renewal, so it takes part only in the next leases.
+   * Reports that a member has become healthy or unhealthy. A replica that comes back with an earlier release cannot
+   * relay, and its transactions would have to take their locks through the lease.
    */
   met(name: string, isHealthy: boolean): void {
     const { view, late } = this.deps;
     late.check();
     if (this.life.isOver || !isHealthy) return;
-    const isStranded = (member: MemberId): boolean =>
-      view.nameOf(member) === name && !view.supports(member, 'rejoining');
+    const isStranded = (member: MemberId): boolean => view.nameOf(member) === name && !view.supports(member, 'parcels');
     this.closeWhere(({ replicas }) => distinctReplicas(replicas).some(isStranded));
   }
 
   // --- routing -----------------------------------------------------------------------------------------------------
 
-  /** Runs a transaction under this node's lease. Returns undefined if no single lease here covers all its keys. */
-  run(transaction: TransactionRun): Promise<JournalOutcome> | undefined {
-    if (this.isFinishing) return undefined;
-    const slots = new Set<number>();
-    for (const row of transaction.rows.keys()) slots.add(slotOfRow(row));
-    let lease: Lease | undefined;
-    for (const slot of slots) {
-      const covering = this.leaseAt(slot);
-      if (covering === undefined || (lease ?? covering) !== covering) {
-        if (transaction.plainWrites === undefined) this.noteDemand(slots);
-        return undefined;
-      }
-      lease = covering;
+  leaseOf(slot: number): LeaseAddress | undefined {
+    const { view, replica } = this.deps;
+    const own = this.leases.size === 0 ? undefined : this.leaseAt(slot);
+    if (own?.takesWork === true) return own.address;
+    const { journals } = replica;
+    const holder = this.leaseholderOf(slot);
+    if (holder === undefined) {
+      const heard = this.heard.of(slot);
+      return heard !== undefined && isPrompt(view, heard.holder) && this.takesWork(heard.holder) ? heard : undefined;
     }
-    if (lease?.core.acceptsTransactions !== true) return undefined;
-    this.counts.journalTransactions++;
-    if (!lease.span.isWide) this.offerTransfer(lease, transaction.learner || this.deps.view.self);
-    return lease.holder.transact(transaction);
+    const home = journals.homeOf(slot);
+    return this.takesWork(holder) ? { holder, home, has: (each) => journals.homeOf(each) === home } : undefined;
+  }
+
+  private takesWork(member: MemberId): boolean {
+    return member !== this.deps.view.self && this.deps.view.supports(member, 'parcels');
+  }
+
+  submit(work: RoundWork): void {
+    const lease = this.leaseAt(work.slot);
+    if (this.isFinishing || lease?.takesWork !== true) {
+      work.end('unleased');
+      return;
+    }
+    this.counts.journalTransactions += work.transactions;
+    lease.submit(work);
+  }
+
+  noteAnswer(lease: LeaseAddress, isTaken: boolean): void {
+    this.heard.noteAnswer(lease, isTaken);
+  }
+
+  advertise(slot: number, to: NodeName): void {
+    const { view, peers, replica } = this.deps;
+    const lease = this.leaseOf(slot);
+    const member = lease && view.topology?.members.find(({ identity }) => identity === to)?.id;
+    if (lease === undefined || member === undefined) return;
+    if (view.replicas(slot).current.includes(member) || !this.takesWork(member)) return;
+    const isWide = this.leaseAt(slot)?.span.isWide ?? replica.journals.isWide(slot);
+    const version = { stamp: 0, actor: lease.holder };
+    peers.tell(member, LEASE_NEWS, { kind: isWide ? kind.HELD : kind.HELD_SLOT, slot: lease.home, version });
   }
 
   /**
@@ -263,9 +293,6 @@ export class Leases implements RowLeases {
   /** Returns the slot's leaseholder, unless the slot has no lease or its holder is a late or unreachable peer. */
   leaseholderOf(slot: number): MemberId | undefined {
     const { replica, view } = this.deps;
-    // If the slot's lease is being transferred to this node, this node already counts as the leaseholder, so that
-    // writes queue here.
-    if (this.leases.size > 0 && this.leases.get(slot)?.isTransfer === true) return view.self;
     const actor = replica.journals.leaseholderOf(slot);
     if (actor === undefined) return undefined;
     const member = memberWithActor(view.topology, actor);
@@ -281,9 +308,20 @@ export class Leases implements RowLeases {
 
   // --- starting leases ---------------------------------------------------------------------------------------------
 
+  noteTransaction(rows: Iterable<RowName>): void {
+    if (!this.isFinishing) this.noteDemand(new Set(Array.from(rows, slotOfRow)));
+  }
+
   noteContention(slots: ReadonlySet<number>): void {
     // A pipeline across replica sets takes no locks, so it does not count against their leases as a transaction does.
     if (slots.size === 1 || this.spans.of(slots) !== undefined) this.noteDemand(slots);
+  }
+
+  noteCollision(slot: number): void {
+    const span = this.spans.around(slot);
+    if (span === undefined || this.deps.replica.journals.isWide(slot)) return;
+    if (this.demand.noteCollision(span, slot, this.deps.coordinator.counts.changes, this.nowMs()))
+      void this.acquire(span);
   }
 
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
@@ -292,44 +330,16 @@ export class Leases implements RowLeases {
     if (slot === undefined || this.deps.replica.journals.isWide(slot)) return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) {
-      const crossed = new Set(Array.from(slots, (each) => this.spans.of([each])));
+      const crossed = new Set(Array.from(slots, (each) => this.spans.around(each)));
       for (const each of crossed) if (each !== undefined) this.demand.noteCrossing(each, this.nowMs());
       return;
     }
+    if (!span.isWide && this.keeps(slot)) return;
     const isWanted = this.demand.noteTransaction(span, this.nowMs());
-    if (isWanted && (span.isWide || this.deps.coordinates(slot))) void this.acquire(span, false);
-    else if (isWanted && this.isHeldByStandIn(slot)) this.deps.replica.journals.end(slot);
+    if (isWanted && (span.isWide || this.deps.coordinates(slot))) void this.acquire(span);
   }
 
-  /**
-   * Whether another replica has taken the slot's lease while this node was away. Members that are no replicas do not know
-   * that, so their transactions arrive here, and would take locks for as long as that lease lasts.
-   */
-  private isHeldByStandIn(slot: number): boolean {
-    const { view } = this.deps;
-    const order = coordinatorOrder(view, view.replicas(slot));
-    if (order.length === view.topology?.members.length || this.leaseholderOf(slot) === undefined) return false;
-    return order.find((member) => isPrompt(view, member)) === view.self;
-  }
-
-  /**
-   * Offers the lease of one slot to the replica whose clients send most of the slot's transactions, so that those
-   * transactions need not be forwarded. The offer is made only if every member is a prompt replica of the slot,
-   * because only replicas learn who the leaseholder is.
-   */
-  private offerTransfer({ span, replicas, core: { id } }: Lease, origin: MemberId): void {
-    const { view } = this.deps;
-    const nowMs = this.nowMs();
-    if (!this.demand.noteOrigin(span, origin, nowMs) || origin === view.self || id === undefined) return;
-    if (replicas.incoming.length > 0) return;
-    this.demand.noteTransfer(span, nowMs);
-    const isPromptReplica = (member: MemberId): boolean => replicas.current.includes(member) && isPrompt(view, member);
-    if (view.topology?.members.every((member) => isPromptReplica(member.id)) === true) {
-      this.deps.peers.tell(origin, LEASE_NEWS, { kind: kind.OFFER, slot: span.home, version: id });
-    }
-  }
-
-  private async acquire(span: Span, isTransfer: boolean): Promise<void> {
+  private async acquire(span: Span): Promise<void> {
     const { view, replica } = this.deps;
     const replicas = view.replicas(span.home);
     if (this.leases.size >= MAX_LEASES || !this.mayOpen(span, replicas)) return;
@@ -340,17 +350,18 @@ export class Leases implements RowLeases {
     }
     if (!this.canFollow(replicas) || !(await computeHashes(this.deps, span))) return;
     if (span.isWide) await this.closeSlotLeases(span);
-    if (this.mayOpen(span, replicas)) this.add({ span, replicas, isTransfer })?.step({ kind: 'acquire' });
+    if (this.mayOpen(span, replicas)) this.add({ span, replicas })?.step({ kind: 'acquire' });
   }
 
-  /** Whether a majority of the replicas can follow a lease now, and none is known to run a release without leases. */
+  /** Whether a majority of the replicas can follow a lease now, and none is known to run a release that does not relay. */
   private canFollow(replicas: Replicas): boolean {
     const { view } = this.deps;
     const tally = tallyOf(replicas);
-    const hasLeases = (id: MemberId): boolean => (view.isHealthy(id) ? this.knows(id) : this.deps.hadLeases(id));
+    const relays = (id: MemberId): boolean =>
+      view.isHealthy(id) ? view.supports(id, 'parcels') : this.deps.hadRelay(id);
     // The new replica of a move does not count, since it may lack rows.
     const prompt = replicas.current.filter((id) => isPrompt(view, id));
-    return tally.members.every(hasLeases) && tally.isQuorum(tally.maskOf(prompt));
+    return tally.members.every(relays) && tally.isQuorum(tally.maskOf(prompt));
   }
 
   /**
@@ -358,16 +369,18 @@ export class Leases implements RowLeases {
    */
   private async hold(span: Span | undefined, from: MemberId, answer: (bytes: Uint8Array) => void): Promise<void> {
     let lease: Lease | undefined;
-    if (span !== undefined && isPrompt(this.deps.view, from)) {
+    if (span !== undefined && isPrompt(this.deps.view, from) && this.takesWork(from)) {
       const replicas = this.deps.view.replicas(span.home);
-      if (this.mayHold(span, replicas) && (this.deps.view.supports(from, 'rejoining') || hasHashes(this.deps, span))) {
+      if (this.mayHold(span, replicas)) {
         await this.closeSlotLeases(span);
         const own = this.leases.get(span.home);
-        lease = own?.span === span ? own : this.add({ span, replicas, isTransfer: false });
+        lease = own?.span === span ? own : this.add({ span, replicas });
       }
     }
     if (lease === undefined) answer(Uint8Array.of(0));
     else lease.hold(from, answer);
+    // Transactions that took locks meanwhile would only be in the way of the new lease.
+    if (lease?.core.state === 'holding') this.heard.add(from, lease.span);
   }
 
   /** A node that is unfit to lead must still let another lead, which may not know that it is unfit. */
@@ -417,10 +430,25 @@ export class Leases implements RowLeases {
     this.wanted.delete(span.home);
     if (wanted !== undefined && this.deps.replica.journals.has(span.home, wanted))
       this.follower.requestClose(span.home, wanted);
+    if (lease.goesOn) this.continueLease(lease);
     if (core.id === undefined) return;
     const { env, view } = this.deps;
     this.ended.add(lease);
     env.timers.after(LEASE_LIMITS.handBackMs + view.remoteRttMs(), () => this.ended.delete(lease));
+  }
+
+  /** Opens the next journal at once, so that the work on the slots that stay never has to take locks. */
+  private continueLease({ span: before, replicas: { current }, core }: Lease): void {
+    const { view, replica } = this.deps;
+    const span = before.isWide
+      ? this.spans.all().find(({ home }) => sameMembers(view.replicas(home).current, current))
+      : before;
+    if (span === undefined) return;
+    this.demand.noteEnded(span, core.usedMs);
+    const replicas = view.replicas(span.home);
+    if (replica.journals.idAt(before.home) !== undefined || !(span.isWide || this.deps.coordinates(span.home))) return;
+    if (this.mayOpen(span, replicas) && this.canFollow(replicas) && hasHashes(this.deps, span))
+      this.add({ span, replicas, follows: core.id })?.step({ kind: 'acquire' });
   }
 
   private drain(lease: Lease): void {
@@ -456,7 +484,9 @@ export class Leases implements RowLeases {
   /** Gets the journal `id` closed, because a request waits for rows that the journal covers. */
   private requestClose(home: number, id: Version): void {
     const lease = this.leases.get(home);
-    this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, this.deps.env.clock.wallMs(), this.nowMs());
+    // A move that ends a journal says nothing against the next one.
+    if (lease?.goesOn !== true)
+      this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, this.deps.env.clock.wallMs(), this.nowMs());
     if (lease === undefined) this.follower.requestClose(home, id);
     else this.giveUp(lease, id);
   }
@@ -475,7 +505,7 @@ export class Leases implements RowLeases {
   /** Ends a lease of this node for the sake of closing the journal `id`, which may be another node's. */
   private giveUp(lease: Lease, id: Version): void {
     this.wanted.set(lease.span.home, id);
-    lease.step({ kind: 'close' });
+    if (!lease.isPast(id)) lease.step({ kind: 'close' });
   }
 
   private onJournalUpdated(home: number): void {
@@ -512,15 +542,17 @@ export class Leases implements RowLeases {
       case kind.CHOSEN:
         void this.applyChosen(slot, version);
         break;
+      case kind.HELD:
+      case kind.HELD_SLOT: {
+        const span = message.kind === kind.HELD ? this.spans.at(slot) : spanOfSlot(slot);
+        if (span !== undefined) this.heard.add(version.actor, span);
+        break;
+      }
       case kind.AWAITED:
         lease?.holder.notices.awaited();
         break;
       case kind.RELEASE:
         lease?.step({ kind: 'release' });
-        break;
-      case kind.OFFER:
-        this.demand.noteTransfer(spanOfSlot(slot), this.nowMs());
-        if (this.deps.replica.journals.has(slot, version)) void this.acquire(spanOfSlot(slot), true);
         break;
       case kind.WANTED:
         if (lease === undefined) this.follower.closeWanted(slot, version);

@@ -9,8 +9,10 @@
 
 import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { MAX_PAST, type PastJournal } from '../replica/journal-state.ts';
-import { coversAll, HOMES, type Span } from '../replica/span.ts';
+import { coversAll, type Span } from '../replica/span.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
+
+const MAX_HOMES = 512;
 
 interface Known {
   readonly id: Version;
@@ -18,17 +20,20 @@ interface Known {
 }
 
 export class PastJournals {
-  /** By home slot. Beyond `HOMES`, every journal covers just that slot. */
+  /** By home slot, the least recently used first. */
   private readonly known = new Map<number, readonly Known[]>();
 
   /** Records that all entries of the journal `id` lie in these slots. */
   note(home: number, id: Version, slots: readonly SlotRange[]): void {
-    if (home < HOMES) this.known.set(home, [...(this.known.get(home) ?? []).slice(-MAX_PAST), { id, slots }]);
+    const { known } = this;
+    const earlier = known.get(home) ?? [];
+    known.delete(home);
+    known.set(home, [...earlier.slice(-MAX_PAST), { id, slots }]);
+    if (known.size > MAX_HOMES) known.delete(known.keys().next().value as number);
   }
 
   /** Returns the journals that may have entries outside the span. */
   beyond(span: Span, past: readonly PastJournal[]): readonly PastJournal[] {
-    if (span.home >= HOMES) return [];
     const known = this.known.get(span.home) ?? [];
     return past.filter(({ id }) => {
       const slots = known.find((each) => equalVersions(each.id, id))?.slots;

@@ -95,7 +95,8 @@ export async function answerComparison(
     const computed = deps.know(slot);
     if (journals.has(slot, version)) await Promise.race([computed, sleep(env.timers, LEASE_LIMITS.hashWaitMs)]);
   }
-  const span = journals.isWide(slot) ? journals.spans.at(slot) : spanOfSlot(slot);
+  const wide = journals.isInForce(slot) ? journals.spans.at(slot) : undefined;
+  const span = journals.isWide(slot) ? wide : spanOfSlot(slot);
   if (span === undefined || !hasHashes(deps, span) || !replica.owns(slot) || !journals.has(slot, version)) {
     answer(Uint8Array.of(0));
     return;

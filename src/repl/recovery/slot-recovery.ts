@@ -52,7 +52,6 @@ import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/repl
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { sleep, type Env } from '../../env/env.ts';
 import { type JournalCopy, journalCopy, rowsToJudge } from '../replica/journal-recovery.ts';
-import { HOMES } from '../replica/span.ts';
 import { decodeAnswer } from '../register/replica-codec.ts';
 import { isJournalRow, journalRowOf, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer } from '../register/replica-message.ts';
@@ -76,6 +75,7 @@ import { deletedRowState } from '../../keyspace/state/row-state.ts';
 import { ANY_DATABASE, listOf, encodeListRequest, slotRanges, type SlotRange } from '../replica/slot-list.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { assert } from '../../util/assert.ts';
+import { FIRST_HOMES } from '../replica/wide-homes.ts';
 
 /**
  * `BOOT` is the name under which the engine persists the reason why this node must recover its slots (node/boot.ts).
@@ -216,9 +216,14 @@ export class SlotRecovery {
       // This batch has failed, and one of its slots may store the journal of a wide lease. That lease can keep
       // committing writes until the other replicas have raised their promises for that slot. The writes may change any
       // slot with the same replicas, so the other batches with these replicas must wait.
-      else if (batch.slots.some((slot) => slot < HOMES)) postponed.add(batch.name);
+      else if (batch.slots.some((slot) => this.mayBeHome(slot))) postponed.add(batch.name);
     }
     return isAnyDone;
+  }
+
+  private mayBeHome(slot: number): boolean {
+    const { homes, spans } = this.options.replica.journals;
+    return homes.has(slot) || spans.at(slot) !== undefined;
   }
 
   close(): void {
@@ -345,7 +350,9 @@ export class SlotRecovery {
         // A journal that is stored in a slot outside this batch belongs to a wide lease. It concerns this batch only if
         // its home slot has the same replicas as the batch.
         if (!sameMembers(view.replicas(home).current, replicas.current) || !replica.isThere(home)) continue;
-        if (replica.recall.isSlotRecovering(home) && !slots.some((slot) => slot < HOMES)) return undefined;
+        // Batches wait only for lower slots, and so never for each other.
+        if (replica.recall.isSlotRecovering(home) && slots.every((slot) => slot > home && slot >= FIRST_HOMES))
+          return undefined;
       }
       if (!(await this.recallJournal(home, attempt))) return undefined;
     }
@@ -366,6 +373,10 @@ export class SlotRecovery {
     for (const reply of answers) {
       if (reply?.kind !== 'held') return false;
       copies.push(journalCopy(reply.version, reply.value));
+    }
+    if (copies.some(({ journal }) => journal?.isWide === true)) {
+      await replica.journals.homes.add(home).catch(() => undefined);
+      if (!replica.journals.homes.has(home)) return false;
     }
     const own = { entry: replica.journals.unwritableEntries().get(home) };
     const rows = [...rowsToJudge([...copies, own])].filter((each) => replica.recall.isSlotRecovering(slotOfRow(each)));

@@ -42,10 +42,12 @@ import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
 import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
-import { HOMES, type Span, spanOfSlot, WideSpans, withSlots } from './span.ts';
+import { type Span, spanOfSlot, WideSpans, withSlots } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 import type { ClaimTable } from './claim-table.ts';
 import { type Hooks, hook, type Hooked } from '../../util/hooks.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
+import { WideHomes } from './wide-homes.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 256;
@@ -60,6 +62,8 @@ interface Open {
    * slot.
    */
   readonly slots: readonly SlotRange[];
+  /** Whether it was read from the store. Its holder may then have opened it for other slots, in an earlier topology. */
+  readonly isRestored: boolean;
   pending: Entry | undefined;
   /** The last pending entry that was known to be chosen, but could not be written to the rows. */
   unwritable?: Entry;
@@ -80,6 +84,7 @@ const NO_SLOTS: readonly SlotRange[] = [];
 
 export interface ReplicaJournalsDeps extends EntryRowsDeps {
   readonly hooks: Hooks;
+  readonly values: DurableValues;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly promises: PromiseTable;
   readonly claims: ClaimTable;
@@ -120,11 +125,9 @@ export class ReplicaJournals implements RowListener {
    * For each slot that a wide lease covers, the lease's home slot (where its journal is stored) plus 1. The value is 0
    * for all other slots.
    */
-  private readonly covers = new Uint8Array(SLOT_COUNT);
-  /**
-   * The number of slots, counted from slot 0, whose journal has been read from the store. Only the first `HOMES` slots
-   * can store the journal of a wide lease, so all wide leases are known once this number reaches `HOMES`.
-   */
+  private readonly covers = new Uint16Array(SLOT_COUNT);
+  readonly homes: WideHomes;
+  /** How many of those have had their journal read from the store. */
   private homesKnown = 0;
   private isWriting = false;
   /**
@@ -146,6 +149,7 @@ export class ReplicaJournals implements RowListener {
     this.watcher = deps.hooks.use(JOURNAL_WATCHER);
     this.entries = new EntryRows(deps);
     this.spans = new WideSpans(deps.view);
+    this.homes = new WideHomes(deps.values);
   }
 
   /** Whether the slot is known to have no open journal. */
@@ -194,25 +198,33 @@ export class ReplicaJournals implements RowListener {
   }
 
   private learnHomes(): boolean {
-    for (; this.homesKnown < HOMES; this.homesKnown++) {
-      if (this.states[this.homesKnown] === slotState.UNKNOWN && !this.learnOwn(this.homesKnown)) return false;
+    for (const { slots } = this.homes; this.homesKnown < slots.length; this.homesKnown++) {
+      const home = slots[this.homesKnown] as number;
+      if (this.states[home] === slotState.UNKNOWN && !this.learnOwn(home)) return false;
     }
     return true;
   }
 
   /**
-   * Asks for the journals of all wide leases to be closed, and returns true if none is open. A slot move must wait
-   * until then. Closing a journal may require proposing its last entry again, which is possible only while all of the
+   * Asks for the wide journals to be closed whose slots may have changed, and returns true if none is open. A slot move
+   * must wait until then. Closing a journal may require proposing its last entry again, which is possible only while all of the
    * entry's slots have the same replicas. Throws `EngineError`.
    */
   endWide(): boolean {
     if (!this.learnHomes()) {
-      this.load(this.homesKnown).catch(failedOnDisk);
+      this.load(0).catch(failedOnDisk);
       return false;
     }
-    const wide = [...this.open.values()].filter(({ slots }) => slots !== NO_SLOTS);
+    const wide = [...this.open.values()].filter(
+      ({ home, slots, isRestored }) => slots !== NO_SLOTS && (isRestored || !this.isInForce(home)),
+    );
     for (const { home, id } of wide) this.watcher.provider?.onCloseWanted(home, id);
     return wide.length === 0;
+  }
+
+  /** Whether the wide journal at `home` covers just the slots that the current topology would give it. */
+  isInForce(home: number): boolean {
+    return this.spans.isInForce({ home, isWide: true, ranges: this.open.get(home)?.slots ?? NO_SLOTS });
   }
 
   private learnOwn(slot: number): boolean {
@@ -225,18 +237,23 @@ export class ReplicaJournals implements RowListener {
     const { rows } = this.deps;
     const row = journalRowOf(slot);
     if (rows.lookUpWhole(row) === lookup.MISS || !rows.readState()) return false;
-    this.follow(slot, decodeJournal(rows.stateRead));
+    this.follow(slot, decodeJournal(rows.stateRead), true);
     return true;
   }
 
   load(slot: number): Promise<void> {
-    return this.deps.rows.fetch(journalRowOf(this.homesKnown < HOMES ? this.homesKnown : slot));
+    return this.deps.rows.fetch(journalRowOf(this.homes.slots[this.homesKnown] ?? slot));
+  }
+
+  /** Returns the home of the wide journal that covers the slot, or else the slot itself. */
+  homeOf(slot: number): number {
+    const cover = this.covers[slot] as number;
+    return cover === 0 ? slot : cover - 1;
   }
 
   /** Returns the open journal that covers the slot, if there is one. */
   private openFor(slot: number): Open | undefined {
-    const cover = this.covers[slot] as number;
-    return this.open.get(cover === 0 ? slot : cover - 1);
+    return this.open.get(this.homeOf(slot));
   }
 
   /** Whether the journal `id` is open at this replica. Requires: `learn` has succeeded for the slot `home`. */
@@ -538,6 +555,7 @@ export class ReplicaJournals implements RowListener {
     const claim = claims.anyWhere(span.has);
     if (claim !== undefined) return new Promise((resolve) => claims.wait(claim, resolve));
     if (!span.isWide) return undefined;
+    if (!this.homes.has(home)) return this.homes.add(home);
     if (!this.learnSome(span.ranges)) return this.learnAll(span.ranges);
     for (const other of this.open.values()) {
       // Another open journal has to be closed before the new one can cover its slots.
@@ -561,7 +579,7 @@ export class ReplicaJournals implements RowListener {
    * Updates the in-memory state of the slot's journal after a new state has been stored or read. This object keeps a
    * reference to the journal's entry, so `journal.last` must not point into a buffer that will be reused.
    */
-  follow(slot: number, journal: Journal | undefined): void {
+  follow(slot: number, journal: Journal | undefined, isRestored = false): void {
     const before = this.open.get(slot);
     if (journal?.isOpen !== true) {
       this.drop(slot, slotState.FREE);
@@ -583,7 +601,17 @@ export class ReplicaJournals implements RowListener {
         const others = new WaitingLine(timers, view.remoteRttMs(), () =>
           this.watcher.provider?.onCloseWanted(slot, id),
         );
-        this.open.set(slot, { home: slot, id, slots, pending, written: ZERO_VERSION, isLeft: false, readers, others });
+        this.open.set(slot, {
+          home: slot,
+          id,
+          slots,
+          pending,
+          written: ZERO_VERSION,
+          isLeft: false,
+          isRestored,
+          readers,
+          others,
+        });
         for (const { from, end } of slots) {
           this.covers.fill(slot + 1, from, end);
           this.states.fill(slotState.OPEN, from, end);
@@ -689,9 +717,9 @@ export class ReplicaJournals implements RowListener {
     this.forgotten++;
     const open = this.drop(slot, slotState.UNKNOWN);
     this.states[slot] = slotState.UNKNOWN;
-    if (slot < HOMES) {
+    if (this.homes.has(slot)) {
       // This slot may be the home of a wide journal now, which could cover any other slot.
-      this.homesKnown = Math.min(this.homesKnown, slot);
+      this.homesKnown = 0;
       this.states.fill(slotState.UNKNOWN);
     }
     // This method runs while a write is being reported to the row listeners. The waiting requests resume only at the

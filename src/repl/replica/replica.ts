@@ -75,12 +75,14 @@ import { ClaimTable } from './claim-table.ts';
 import { Hooks } from '../../util/hooks.ts';
 import { latin1 } from '../../util/bytes.ts';
 import { RowHistory } from './row-history.ts';
+import { type DurableValues, PassingValues } from '../../schema/durable-values.ts';
 
 type Answer = ReplicaAnswer<Uint8Array>;
 export type Answered = (answer: Answer) => void;
 
 export interface ReplicaOptions {
   readonly hooks?: Hooks;
+  readonly values?: DurableValues;
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly state: KeyspaceState;
@@ -203,6 +205,7 @@ export class Replica {
     const isThere = (slot: number): boolean => this.isThere(slot);
     this.journals = new ReplicaJournals({
       hooks: options.hooks ?? new Hooks(),
+      values: options.values ?? new PassingValues(),
       timers: env.timers,
       rows: this.rows,
       promises: this.promises,

@@ -2,9 +2,6 @@
  * A *span* is the set of slots that one lease covers: a single slot, or all slots with the same replicas (a *wide*
  * span). The lease's journal is stored in the span's lowest slot, which is called its *home* (`anchor` in forwarding/).
  *
- * Only the first `HOMES` slots can be the home of a wide span, so a starting node finds all wide journals by reading
- * just those slots. A set of replicas that stores none of those slots has no wide span.
- *
  * A span is kept as ranges. All its writes wait while a lease opens or closes, and a node that stopped to visit 16,384 slots
  * would be found late and lose the lease again.
  */
@@ -15,9 +12,7 @@ import type { MemberId } from '../../cluster/member.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { hasSlot, joinedRanges, sameRanges, type SlotRange, slotRanges } from './slot-list.ts';
-
-/** Only slots below this number can be the home slot of a wide lease. */
-export const HOMES = 64;
+import { SLOT_COUNT } from '../../schema/slot.ts';
 
 export interface Span {
   readonly home: number;
@@ -31,7 +26,7 @@ export function spanOfSlot(slot: number): Span {
   return { home: slot, isWide: false, ranges: slotRanges([slot]), has: (each) => each === slot };
 }
 
-function wideSpan(home: number, ranges: readonly SlotRange[]): Span {
+export function wideSpan(home: number, ranges: readonly SlotRange[]): Span {
   return { home, isWide: true, ranges, has: (slot) => hasSlot(ranges, slot) };
 }
 
@@ -59,6 +54,8 @@ export class WideSpans {
   private readonly view: Pick<ClusterView, 'topology'>;
   private topology: Topology | undefined = undefined;
   private spans: readonly Span[] = [];
+  /** For each slot, the index of its span plus 1, or 0. */
+  private readonly places = new Uint16Array(SLOT_COUNT);
 
   constructor(view: WideSpans['view']) {
     this.view = view;
@@ -69,14 +66,19 @@ export class WideSpans {
    * none.
    */
   at(home: number): Span | undefined {
-    return this.all().find((span) => span.home === home);
+    const span = this.around(home);
+    return span?.home === home ? span : undefined;
+  }
+
+  around(slot: number): Span | undefined {
+    return this.all()[(this.places[slot] as number) - 1];
   }
 
   /** Returns the slots of the wide lease that could cover all these slots, or undefined if no single lease could. */
   of(slots: Iterable<number>): Span | undefined {
     let found: Span | undefined;
     for (const slot of slots) {
-      found ??= this.all().find((span) => span.has(slot));
+      found ??= this.around(slot);
       if (found?.has(slot) !== true) return undefined;
     }
     return found;
@@ -93,7 +95,7 @@ export class WideSpans {
   }
 
   /** Whether a lease on this span would still cover the same slots in the current topology. */
-  isInForce(span: Span): boolean {
+  isInForce(span: Omit<Span, 'has'>): boolean {
     if (!span.isWide) return true;
     const now = this.at(span.home);
     return now !== undefined && sameRanges(now.ranges, span.ranges);
@@ -105,6 +107,9 @@ export class WideSpans {
     if (topology !== this.topology) {
       this.topology = topology;
       this.spans = topology === undefined ? [] : spansOf(topology);
+      this.places.fill(0);
+      for (const [i, { ranges }] of this.spans.entries())
+        for (const { from, end } of ranges) this.places.fill(i + 1, from, end);
     }
     return this.spans;
   }
@@ -115,7 +120,7 @@ function spansOf({ slots }: Topology): readonly Span[] {
   for (const { from, end, entry } of stretchesOf(slots)) {
     const { current, incoming } = entry.replicas;
     const name = current.toSorted((a, b) => a - b).join();
-    if (incoming.length > 0 || (from >= HOMES && !slotsBy.has(name))) continue;
+    if (incoming.length > 0) continue;
     const span = slotsBy.get(name) ?? [];
     slotsBy.set(name, span);
     span.push({ from, end });

@@ -18,7 +18,6 @@
 
 import { assert } from '../../util/assert.ts';
 import { markOfState, modifiedOf } from '../../keyspace/state/given-rows.ts';
-import { isLockedState } from '../../keyspace/state/row-state.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
@@ -109,9 +108,7 @@ export class TransactionBatch {
     const written = new Map<RowName, Uint8Array | undefined>();
     const now: Guess = (row) => {
       if (written.has(row)) return { value: written.get(row) };
-      // Under a lease, `states` may include a watched row that a two-phase commit has locked. The batch's commands must
-      // not get that state, because overwriting it would remove the lock.
-      return states.has(row) && !isLockedState(states.get(row)) ? { value: states.get(row) } : guess(row);
+      return states.has(row) ? { value: states.get(row) } : guess(row);
     };
     const untilMs = deps.nowMs() + MAX_MS;
     let bytes = 0;
@@ -152,11 +149,6 @@ export class TransactionBatch {
     return this.parts[this.members.indexOf(member)] ?? 'next';
   }
 
-  /** Whether the writes of the transaction `member` are included in the last run of the batch. */
-  isMade(member: TransactionRun): boolean {
-    return typeof this.partFor(member) !== 'string';
-  }
-
   /** Derives the outcome of the transaction `member` from the outcome of its batch. */
   fateOf(member: TransactionRun, outcome: TransactionOutcome): Fate {
     const part = this.partFor(member);
@@ -184,7 +176,7 @@ export class TransactionBatch {
   }
 }
 
-export function hasMarks({ rows }: TransactionRun): boolean {
+function hasMarks({ rows }: TransactionRun): boolean {
   for (const marks of rows.values()) if (marks.length > 0) return true;
   return false;
 }
@@ -196,13 +188,7 @@ export function hasMarks({ rows }: TransactionRun): boolean {
  */
 function partOf(member: TransactionRun, states: States, now: Guess, cells?: GivenCells): Part {
   const own = new Map<RowName, Uint8Array | undefined>();
-  for (const row of member.rows.keys()) {
-    if (!states.has(row)) continue;
-    // If the state still carries a lock, another transaction holds the row. That happens only if the batch runs under a
-    // lease (lease/leaseholder.ts).
-    if (isLockedState(states.get(row))) return 'alone';
-    own.set(row, now(row)?.value);
-  }
+  for (const row of member.rows.keys()) if (states.has(row)) own.set(row, now(row)?.value);
   try {
     const ran = member.body(own, now, cells);
     if ('load' in ran) void ran.load();

@@ -1,7 +1,5 @@
 /** The description of a transaction that callers pass in, and its possible outcomes. */
 
-import type { MemberId } from '../../cluster/member.ts';
-import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Held } from '../register/register-deps.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
@@ -34,8 +32,6 @@ export interface TransactionRun {
    * another effect, which needs `mayCommit`.
    */
   readonly mayEndAsRead?: (() => boolean) | undefined;
-  /** Set if it only bundles this many single-key writes, which keep a lease open only if they are contended. */
-  readonly plainWrites?: number | undefined;
   /** Called with the version under which a row was locked. The transaction's write to it gets a higher version. */
   locked?(row: RowName, version: Version): void;
   /**
@@ -43,34 +39,15 @@ export interface TransactionRun {
    * It calls the callback with the collection's row instead, and ends with the outcome `too-large`.
    */
   readonly lacked?: ((row: RowName) => void) | undefined;
-  /**
-   * The client's node, if that node has asked for an early reply. An early reply is sent before the commit is chosen,
-   * and becomes valid once the client's node has accepted the commit as a replica (coordinator/learner-reply.ts).
-   */
-  readonly learner?: MemberId | undefined;
-  /**
-   * Asks the caller to send the transaction's reply to the client's node (`learner`) before the commit is chosen. This
-   * happens only under a lease, and may happen more than once.
-   *
-   * `home` is the slot of the lease's journal. Once the client's node has accepted `version` of that journal, the
-   * writes of the last call of `body` are committed. The written rows then have the version `written`.
-   */
-  tellLearner?(version: Version, home: number, written: Version): void;
-  /**
-   * Called when the writes of the last run of `body` are proposed in a lease's journal. `home` is the journal's slot,
-   * and `written` is the version that the rows will get. For a forwarded transaction, returns a receipt: a record from
-   * which the sender can later learn the outcome (lineage/edge.ts). Otherwise returns undefined.
-   */
-  proposedIn?(home: number, written: Version): RunReceipt | undefined;
-  /** Called when the transaction will use two-phase commit rather than a lease. */
+  /** Called when the transaction is about to take locks. */
   takesLocks?(): void;
   /**
-   * Whether a forwarded transaction can no longer commit here: it has expired in the queue of a lease, or its origin is
+   * Whether a forwarded transaction can no longer commit here: its origin is
    * late or has refused it. The origin sends it elsewhere, so its locks would only be in the way.
    */
   hasExpired?(): boolean;
   /**
-   * Whether a lease on all its rows has opened since the transaction was routed. It then ends as `leased` instead of
+   * Whether a lease on all its rows could run the transaction. It then ends as `leased` instead of
    * taking further locks, each of which would hold up the transactions under the lease for several rounds.
    */
   readonly isLeased?: (() => boolean) | undefined;
@@ -126,12 +103,3 @@ export type TransactionOutcome =
   | 'too-many'
   | 'too-large'
   | 'leased';
-
-/** Runs transactions under a lease, without locks (lease/leases.ts). */
-export interface LeasedTransactions {
-  /**
-   * Runs the transaction under a lease. Returns undefined if this node has no lease on the transaction's slots.
-   * Resolves to `elsewhere` if the transaction had no effect because it cannot run under the lease.
-   */
-  run(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
-}

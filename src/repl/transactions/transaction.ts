@@ -114,11 +114,6 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
    * that sends them immediately may omit this method.
    */
   sent?(): Promise<void>;
-  /**
-   * Runs the transaction under a lease. Returns undefined if there is no suitable lease. Resolves to `elsewhere` if the
-   * transaction had no effect and must use two-phase commit instead.
-   */
-  underLease?(transaction: TransactionRun): Promise<TransactionOutcome | 'elsewhere'> | undefined;
   /** Without it, a transaction that only reads takes locks too. */
   newStillRows?(deadlineMs: number): StillRows | undefined;
   /** Resolves when no other node needs the lock's record to learn an outcome. Returns undefined if none does now. */
@@ -216,10 +211,7 @@ export class Transactions {
     }
     const read = transaction.mayEndAsRead === undefined ? 'elsewhere' : await this.read(transaction);
     if (read !== 'elsewhere') return read;
-    const leased = this.deps.underLease?.(transaction);
-    const outcome = leased === undefined ? 'elsewhere' : await leased;
-    if (outcome !== 'elsewhere') return outcome;
-    if (leased !== undefined && transaction.hasExpired?.() === true) return 'no-quorum';
+    if (transaction.isLeased?.() === true) return 'leased';
     transaction.takesLocks?.();
     return transaction.hasExpired?.() === true ? 'no-quorum' : await this.batcher.run(transaction);
   }

@@ -2,12 +2,13 @@
  * The wire format of a forwarded transaction (bus method FORWARD). Numbers are big-endian.
  *
  * ```
- * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional, 8 has an EXEC | u32 ms left until the client's deadline
- *           [u32 the origin's member number]     only with the learner flag (repl/coordinator/learner-reply.ts)
+ * request   u8 format (3) | u8 flags: 1 RESP3, 2 learner, 4 optional, 8 has an EXEC, 16 yields | u32 ms left until the client's deadline
+ *           [u32 the origin's member number]     only with the learner flag, which only earlier releases set
  *           u16 keys, each: u32 length, row name | watched versions, as in forward-codec.ts
  *           u16 commands, as in forward-codec.ts
  * answer    as in forward-codec.ts. The reply in "done" is a pair: a flat list with the name, stamp and actor of each
  *           written key (the version under which it was locked), and the reply of the transaction
+ *           u8 8: it has yielded to a lease, without effect
  * ```
  *
  * If the reply would be too long to send, the receiver writes nothing and declines the request. The client's node then
@@ -21,7 +22,6 @@ import { replyBytes } from '../../commands/reply-size.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
-import type { MemberId } from '../../cluster/member.ts';
 import { recurringText } from '../../util/recurring-text.ts';
 import { isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
@@ -41,25 +41,23 @@ import { MAX_RECEIPT_REPLY_BYTES } from '../../repl/lineage/edge.ts';
 /** The first byte of a forwarded transaction. */
 export const SEVERAL_FORMAT = 3;
 
-const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4, EXEC: 8 } as const;
-const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL | flag.EXEC;
+const flag = { RESP3: 1, LEARNER: 2, OPTIONAL: 4, EXEC: 8, YIELDS: 16 } as const;
+const ALL_FLAGS = flag.RESP3 | flag.LEARNER | flag.OPTIONAL | flag.EXEC | flag.YIELDS;
+export const YIELDED = Uint8Array.of(8);
 
 export type MarkedRows = ReadonlyMap<RowName, readonly RowMark[]>;
 
 export interface ForwardedTransaction {
   readonly isResp3: boolean;
   readonly leftMs: number;
-  /**
-   * The member id of the client's node if that node asks for an early reply (learner-reply.ts), else 0. Must be 0
-   * unless the receiver supports leases.
-   */
-  readonly learner: MemberId;
   readonly rows: MarkedRows;
   readonly commands: readonly ForwardedCommand[];
   /** See `Request` in transaction-runner.ts. The receiver must have the capability `claims`. */
   readonly isOptional?: boolean;
   /** Likewise, with the capability `shared-reads`. */
   readonly hasExec?: boolean;
+  /** Whether the origin would rather relay it to a lease, if there is one. That needs the capability `parcels`. */
+  readonly yields?: boolean;
 }
 
 /** The outcome of a transaction: its reply, and the rows written, with the versions under which they were locked. */
@@ -73,18 +71,17 @@ export function isForwardable(rows: MarkedRows, commands: number): boolean {
 }
 
 export function encodeTransaction(transaction: ForwardedTransaction): Uint8Array {
-  const { isResp3, leftMs, learner, rows, commands, isOptional = false, hasExec = false } = transaction;
+  const { isResp3, leftMs, rows, commands, isOptional = false, hasExec = false, yields = false } = transaction;
   const out = new ByteWriter();
   out
     .u8(SEVERAL_FORMAT)
     .u8(
       (isResp3 ? flag.RESP3 : 0) |
-        (learner === 0 ? 0 : flag.LEARNER) |
+        (yields ? flag.YIELDS : 0) |
         (isOptional ? flag.OPTIONAL : 0) |
         (hasExec ? flag.EXEC : 0),
     );
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(leftMs))));
-  if (learner !== 0) out.u32(learner);
   out.u16(rows.size);
   for (const [row, marks] of rows) writeMarks(out.name(row), marks);
   out.u16(commands.length);
@@ -102,7 +99,7 @@ export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransa
   const flags = from.u8();
   if (flags > ALL_FLAGS) throw new DamagedError('forwarded transaction has unknown flags');
   const leftMs = from.u32();
-  const learner = (flags & flag.LEARNER) === 0 ? 0 : from.u32();
+  if ((flags & flag.LEARNER) !== 0) from.u32();
   const rows = new Map<RowName, readonly RowMark[]>();
   for (let left = from.u16(); left > 0; left--) {
     const row = from.name();
@@ -117,10 +114,10 @@ export function decodeTransaction(payload: Uint8Array): Required<ForwardedTransa
   return {
     isResp3: (flags & flag.RESP3) !== 0,
     leftMs,
-    learner,
     rows,
     commands,
     isOptional,
+    yields: (flags & flag.YIELDS) !== 0,
     hasExec: (flags & flag.EXEC) !== 0,
   };
 }

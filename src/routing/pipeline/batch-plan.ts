@@ -1,9 +1,10 @@
-/** Chooses how the front of a line runs: alone, as a batch with claims, or as one transaction. It changes nothing. */
+/** Finds out how much of a line each path could take, for `route` (route.ts). It changes nothing. */
 
 import type { MemberId } from '../../cluster/member.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { isScript } from '../local-transaction.ts';
-import { callsOf, type Line, type Queued } from './pipeline-order.ts';
+import type { Line, Queued } from './pipeline-order.ts';
+import type { LeaseAddress } from '../../repl/lease/round-work.ts';
+import { isScript } from '../cluster-plan.ts';
 
 /** The most keys, and the most bytes of arguments, that a line puts into a batch. */
 const MAX_KEYS = 1_024;
@@ -11,6 +12,8 @@ const MAX_ARGUMENT_BYTES = 1 << 20;
 
 /** The most scripts in one transaction. A typical script of a job queue blocks the event loop for about 0.2 ms. */
 const MAX_SCRIPTS = 25;
+/** A round stops when its time is up, and the scripts that it has left out are sent again. */
+const MAX_RELAYED_SCRIPTS = 64;
 
 /** So many commands of a line show whether a lease would help it. */
 const SAMPLED_COMMANDS = 16;
@@ -23,25 +26,18 @@ export interface PlanView {
   mayClaim(row: RowName, writes: boolean): boolean;
   isBusy(row: RowName): boolean;
   mayTransact(queued: Queued): boolean;
+  mayRelay(queued: Queued, lease: LeaseAddress): boolean;
 }
 
 export interface BatchPlan {
-  /**
-   * `reads` and `leased-reads` write nothing. The latter has keys under a lease.
-   * `one-write` has writes of one busy key, which travel to its coordinator together.
-   */
-  readonly kind: 'alone' | 'reads' | 'leased-reads' | 'writes' | 'transaction' | 'one-write';
+  /** `reads` and `leased-reads` write nothing. The latter has keys under a lease. */
+  readonly kind: 'reads' | 'leased-reads' | 'writes';
   /** The number of commands. */
   readonly count: number;
 }
 
-const ALONE: BatchPlan = { kind: 'alone', count: 1 };
-
-export function planBatch({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxLength'>, view: PlanView): BatchPlan {
-  const count = transactionLength(waiting, view);
-  if (count > 1) return { kind: 'transaction', count };
-  const writes = oneWriteLength(waiting, view);
-  return writes > 1 ? { kind: 'one-write', count: writes } : planClaims(waiting, maxLength, view);
+export function isWithin(rows: readonly RowName[], lease: LeaseAddress): boolean {
+  return rows.every((row) => lease.has(slotOfRow(row)));
 }
 
 /**
@@ -62,7 +58,8 @@ export function contendedSlots(waiting: readonly Queued[], view: PlanView): Read
   return writesOthers ? slots : undefined;
 }
 
-function oneWriteLength(waiting: readonly Queued[], view: PlanView): number {
+/** Writes of one busy key travel to its coordinator together. */
+export function oneWriteLength(waiting: readonly Queued[], view: PlanView): number {
   const { row } = (waiting[0] as Queued).call;
   if (row === undefined || !view.isBusy(row)) return 0;
   const size = new Size();
@@ -91,7 +88,7 @@ export function chainLength({ waiting, maxLength }: Pick<Line, 'waiting' | 'maxL
   return length < 0 ? waiting.length : length;
 }
 
-function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanView): BatchPlan {
+export function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanView): BatchPlan {
   const size = new Size();
   let kind: BatchPlan['kind'] = 'reads';
   let count = 0;
@@ -113,38 +110,44 @@ function planClaims(waiting: readonly Queued[], maxLength: number, view: PlanVie
     if (writes || isLeased) kind = writes ? 'writes' : 'leased-reads';
     count++;
   }
-  return count === 0 ? ALONE : { kind, count };
+  return { kind, count };
 }
 
-/**
- * Under one lease, a transaction costs one round and no locks, so it takes all that it can. Otherwise it ends with the
- * last command that needs one.
- */
-function transactionLength(waiting: readonly Queued[], view: PlanView): number {
+/** Returns how many commands the lease can run as one request. Reads with no write among them need no round. */
+export function relayLength(waiting: readonly Queued[], lease: LeaseAddress, view: PlanView): number {
+  const size = new Size();
+  let writes = false;
+  let length = 0;
+  for (const each of waiting) {
+    if (!each.mayRelay || !isWithin(each.rows, lease) || !view.mayRelay(each, lease)) break;
+    const fits = size.takes(each) && size.scripts <= MAX_RELAYED_SCRIPTS && length < MAX_KEYS;
+    if (!fits && length > 0) break;
+    writes ||= each.writes;
+    length++;
+  }
+  return writes ? length : 0;
+}
+
+/** A transaction ends with the last command that needs one. */
+export function transactionLength(waiting: readonly Queued[], view: PlanView): number {
   const first = waiting[0] as Queued;
-  if (waiting.length === 1 || !first.mayTransact) return 0;
-  const leaseholder = view.leaseholderOf(first.rows[0] as RowName);
-  const isLeased = ({ rows }: Queued): boolean =>
-    leaseholder !== undefined && rows.every((row) => view.leaseholderOf(row) === leaseholder);
-  const hasLease = isLeased(first);
-  if (!hasLease && !first.needsTransaction) return 0;
+  if (waiting.length === 1 || !first.mayTransact || !first.needsTransaction) return 0;
   const size = new Size();
   const keys = new Set(first.rows);
-  let scripts = 0;
   let length = 0;
   for (const [i, each] of waiting.entries()) {
-    for (const { command } of callsOf(each.call)) if (isScript(command)) scripts++;
-    if (!each.mayTransact || scripts > MAX_SCRIPTS || !size.takes(each) || !view.mayTransact(each)) break;
+    if (!each.mayTransact || !size.takes(each) || size.scripts > MAX_SCRIPTS || !view.mayTransact(each)) break;
     if (each.isLocal) continue;
     // Scripts on unrelated keys stay apart, so that each can run where its keys are, and can get a lease there.
-    if (hasLease ? !isLeased(each) : scripts > 0 && !each.rows.some((row) => keys.has(row))) break;
+    if (size.scripts > 0 && !each.rows.some((row) => keys.has(row))) break;
     for (const row of each.rows) keys.add(row);
-    if (hasLease ? each.writes || length > 0 : each.needsTransaction) length = i + 1;
+    if (each.needsTransaction) length = i + 1;
   }
   return length;
 }
 
 class Size {
+  scripts = 0;
   private keys = 0;
   private bytes = 0;
   private publishes = false;
@@ -155,8 +158,11 @@ class Size {
     if (this.publishes && call.hasTrait?.('PUBLISHES') === true) return false;
     if (call.group !== undefined) {
       this.publishes ||= call.group.publishes;
-      for (const { args } of call.group.calls) this.bytes += args.byteLength;
-    }
+      for (const { command, args } of call.group.calls) {
+        this.bytes += args.byteLength;
+        if (isScript(command)) this.scripts++;
+      }
+    } else if (isScript(call.command)) this.scripts++;
     this.keys += rows.length;
     this.bytes += call.args.byteLength;
     return this.keys <= MAX_KEYS && this.bytes <= MAX_ARGUMENT_BYTES;

@@ -23,7 +23,6 @@ import type { ClientContext } from '../../dispatch/client.ts';
 import { NO_NOTES, type Note } from '../../dispatch/pubsub/notify-events.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { RunDeps } from '../client-command.ts';
-import { isScript } from '../local-transaction.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
 import { isChangeEvent, publishEvents } from './batch-events.ts';
 import { failureReply, fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
@@ -33,6 +32,7 @@ import { callsOf, type Line, type Queued } from './pipeline-order.ts';
 import { RemoteCommands } from './remote-commands.ts';
 import { giveRemote, isRemote } from '../../repl/reads/remote-rows.ts';
 import { RemoteCollections } from '../../repl/transactions/remote-collections.ts';
+import { isScript } from '../cluster-plan.ts';
 
 /** A command runs alone after this many batches have failed for its keys. */
 const MAX_FAILURES = 3;

@@ -11,13 +11,13 @@ import { trait } from '../../dispatch/scripts/script-traits.ts';
 import type { SeveralRowsDeps } from '../cluster-deps.ts';
 import type { Beyond } from '../../dispatch/cluster/cluster-levels.ts';
 import type { ExecPart } from '../exec-plan.ts';
-import { isScript } from '../local-transaction.ts';
 import type { ClusterDeps, Arrival } from '../../dispatch/cluster/router.ts';
 import type { RowCommand } from '../row-handler.ts';
 import type { SeveralRows } from '../several-rows.ts';
 import { callsFunctions, mustRunHere } from '../transaction-runner.ts';
 import type { OrderedCommand } from './pipeline-order.ts';
 import { SeveralKeysCommand, type SeveralKeysRequest } from './several-keys-command.ts';
+import { isScript } from '../cluster-plan.ts';
 
 /** The most commands of a MULTI that joins a line. Admission control counts it as one command. */
 const MAX_QUEUED = 256;
@@ -130,12 +130,13 @@ export class LineEntries {
     const { server } = this.host;
     // Claims end with their proposer, so they cannot make a write of several keys atomic.
     if ((keys > 1 && !isRead) || scripts.some((call) => this.several.roaming.has(call))) return 'transaction';
-    // `SeveralRows.prepare` has work to do for such a script.
-    const needsPreparing = ({ command, args }: RowCommand): boolean =>
-      server.monitors.active ||
-      (command.runs === 'digest' && server.scripts.find(args.text(1).toLowerCase()) === undefined);
-    return scripts.some(needsPreparing) ? 'none' : 'claims';
+    return scripts.some((call) => needsPreparing(server, call)) ? 'none' : 'claims';
   }
+}
+
+/** Whether `SeveralRows.prepare` has work to do for this script. */
+export function needsPreparing({ monitors, scripts }: ClusterDeps['server'], { command, args }: RowCommand): boolean {
+  return monitors.active || (command.runs === 'digest' && scripts.find(args.text(1).toLowerCase()) === undefined);
 }
 
 interface Entry {

@@ -17,18 +17,22 @@ import type { ChosenReplicas, ReplicaChoice } from '../../repl/batch/replica-cho
 import type { Client } from '../../dispatch/client.ts';
 import { TOLD } from '../../dispatch/observe/observer.ts';
 import type { Server } from '../../dispatch/server-state.ts';
-import type { RunDeps } from '../client-command.ts';
-import type { Shortcut } from '../route.ts';
-import { type BatchPlan, chainLength, contendedSlots, planBatch, type PlanView } from './batch-plan.ts';
+import { leaseOver, route, type Shortcut } from '../route.ts';
+import { type BatchPlan, chainLength, contendedSlots, type PlanView } from './batch-plan.ts';
 import type { ChainNode } from './chain-node.ts';
 import { ChainedBatch, type ChainedBatchDeps } from './chained-batch.ts';
 import { ClaimedBatch, type ClaimedBatchDeps } from './claimed-batch.ts';
 import { CommandRunner } from './command-runner.ts';
-import { type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
-import { isScript } from '../local-transaction.ts';
+import { callsOf, type Line, type Lines, type OrderedCommand, PipelineOrder, Queued } from './pipeline-order.ts';
 import { InFlight } from '../../repl/register/in-flight.ts';
 import { BusyRows } from './busy-rows.ts';
 import type { Order } from '../../dispatch/cluster/client-cluster.ts';
+import type { LeaseAddress } from '../../repl/lease/round-work.ts';
+import type { SeveralRowsDeps } from '../cluster-deps.ts';
+import { mustRunHere } from '../transaction-runner.ts';
+import { needsPreparing } from './line-entries.ts';
+import { RelayedLine } from './relayed-line.ts';
+import { isScript } from '../cluster-plan.ts';
 
 /** A batch takes no further line once it has this many commands or keys. */
 const FULL_BATCH = 128;
@@ -37,7 +41,7 @@ const FULL_BATCH = 128;
 const BATCHES_PER_TICK = 4;
 
 export interface LineSchedulerDeps {
-  readonly runs: RunDeps;
+  readonly runs: SeveralRowsDeps;
   readonly server: Server;
   readonly view: ClusterView;
   /** Without it, no batch has claims. */
@@ -112,7 +116,7 @@ export class LineScheduler implements Lines, PlanView {
       return;
     }
     const line = pipeline.open(call, order);
-    if (connection.hasMoreInput === true ? call.batching !== 'none' : this.prefersBatch(call)) {
+    if (connection.hasMoreInput === true ? call.batching !== 'none' : this.prefersBatch(call) || this.isLeased(call)) {
       line.waiting.push(new Queued(call));
       this.schedule(line);
     } else {
@@ -135,7 +139,11 @@ export class LineScheduler implements Lines, PlanView {
     return (row === undefined || call.prefersBatch === true || this.writing.has(row)) && call.batching === 'claims';
   }
 
-  private advance(line: Line, count: number): void {
+  private isLeased(call: OrderedCommand): boolean {
+    return !call.isRead && leaseOver(call.rows, this.deps.runs.routeView) !== undefined && call.batching !== 'none';
+  }
+
+  advance(line: Line, count: number): void {
     this.counts.batchedCommands += count;
     line.waiting.splice(0, count);
     this.resume(line);
@@ -181,27 +189,32 @@ export class LineScheduler implements Lines, PlanView {
     for (const batch of this.filling) this.propose(batch);
     ready.splice(0, started);
     if (ready.length > 0) server.env.timers.atTickEnd(this.startReady);
+    this.deps.runs.relay.flush();
   };
 
-  private start(line: Line): void {
+  private start(line: Line, mayChain = this.mayWrite && this.deps.chain?.isOn === true): void {
+    const { runs } = this.deps;
     const { call, isLocal } = line.waiting[0] as Queued;
     if (isLocal) {
       this.runLocal(line);
       return;
     }
     const mayBeSingle = line.hasYielded || this.prefersBatch(call);
-    const mayBeBatch = line.waiting.length > 1 || mayBeSingle;
-    if (mayBeBatch && this.startChain(line)) return;
-    const contended = mayBeBatch ? contendedSlots(line.waiting, this) : undefined;
-    if (contended !== undefined) this.deps.runs.coordinator.leases?.noteContention(contended);
-    const plan = mayBeBatch ? planBatch(line, this) : undefined;
-    if (plan?.kind === 'transaction' || plan?.kind === 'one-write') void this.transact(line, plan);
-    else if (
-      plan === undefined ||
-      plan.kind === 'alone' ||
-      (plan.count === 1 && !mayBeSingle) ||
-      !this.join(line, plan)
-    ) {
+    const way = route({ kind: 'line', line, plans: this, mayBeSingle, mayChain }, runs.routeView);
+    if (way.path === 'lease') {
+      this.counts.batches++;
+      this.room -= Math.min(way.count, FULL_BATCH);
+      runs.relay.add(way.lease, new RelayedLine(runs, this, line, way.count));
+      return;
+    }
+    if (way.path === 'chain') {
+      if (!this.startChain(line)) this.start(line, false);
+      return;
+    }
+    const contended = contendedSlots(line.waiting, this);
+    if (contended !== undefined) runs.relay.leases?.noteContention(contended);
+    if ('count' in way) void this.transact(line, way.count, way.path === 'coordinator');
+    else if (way.path !== 'batch' || !this.join(line, way.plan)) {
       line.waiting.shift();
       line.alone = call;
       call.begin(true);
@@ -217,9 +230,8 @@ export class LineScheduler implements Lines, PlanView {
 
   /** Returns false if the front of the line must run in another way. */
   private startChain(line: Line): boolean {
-    const { chainDeps } = this;
+    const chainDeps = this.chainDeps as ChainedBatchDeps;
     const { chains } = line;
-    if (chainDeps?.node.isOn !== true || !this.mayWrite || line.waiting[0]?.mayClaim !== true) return false;
     const count = chains.isPaused ? 0 : chainLength(line);
     if (count === 0 || !new ChainedBatch(chainDeps, line, count).start()) {
       chains.note(!chains.isPaused);
@@ -315,12 +327,12 @@ export class LineScheduler implements Lines, PlanView {
 
   // --- transactions --------------------------------------------------------------------------------------------------
 
-  private async transact(line: Line, { kind, count }: BatchPlan): Promise<void> {
+  private async transact(line: Line, count: number, isOneWrite: boolean): Promise<void> {
     const batch = line.waiting.slice(0, count);
     const calls = batch.map(({ call }) => call);
     this.counts.batches++;
-    this.room -= kind === 'one-write' ? count : FULL_BATCH;
-    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls, kind === 'one-write');
+    this.room -= isOneWrite ? count : FULL_BATCH;
+    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls, isOneWrite);
     if (ran === null) for (const each of batch) each.mayTransact = false;
     this.advance(line, ran === null ? 0 : count);
     if (ran !== null)
@@ -339,6 +351,16 @@ export class LineScheduler implements Lines, PlanView {
 
   isBusy(row: RowName): boolean {
     return this.busy.has(row, this.nowMs);
+  }
+
+  mayRelay({ call }: Queued, { holder }: LeaseAddress): boolean {
+    const { runs, server } = this.deps;
+    const calls = callsOf(call);
+    for (const each of calls) {
+      if (!isScript(each.command)) continue;
+      if (needsPreparing(server, each) || (holder !== runs.self && mustRunHere(call.client, calls))) return false;
+    }
+    return !runs.handler.large.isLargeRequest(calls);
   }
 
   mayTransact({ call, rows, isLocal, needsTransaction }: Queued): boolean {

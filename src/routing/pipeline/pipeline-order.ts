@@ -74,6 +74,7 @@ export class Queued {
   readonly needsTransaction: boolean;
   mayClaim: boolean;
   mayTransact: boolean;
+  mayRelay: boolean;
   /** True also for a read that has to delete an expired key. */
   writes: boolean;
   /** The number of batches that have failed for its keys. */
@@ -85,7 +86,7 @@ export class Queued {
     this.rows = call.rows;
     this.needsTransaction = batching === 'transaction';
     this.mayClaim = batching === 'claims';
-    this.mayTransact = batching !== 'none';
+    this.mayTransact = this.mayRelay = batching !== 'none';
     this.writes = !call.isRead;
   }
 

@@ -13,7 +13,6 @@ import { HeldRows } from '../../repl/replica/held-rows.ts';
 import type { Entry } from '../../repl/replica/journal-state.ts';
 import { ReplicaRows } from '../../repl/replica/replica-rows.ts';
 import type { SlotRange } from '../../repl/replica/slot-list.ts';
-import { HOMES } from '../../repl/replica/span.ts';
 import { PromiseTable } from '../../repl/register/promise-table.ts';
 import type { Engine } from '../../engine/engine.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
@@ -33,6 +32,7 @@ import { cacheBytesOf, closeAll, databasesOf, openNewStore, type RestoreParts } 
 import { RestoredRows } from './restored-rows.ts';
 import { RowSource } from './row-source.ts';
 import { LockEnding } from './settle-locks.ts';
+import { SLOT_COUNT } from '../../schema/slot.ts';
 
 /** How many rows get their undelivered writes before the scratch store may catch up. */
 const ROWS_PER_TICK = 64;
@@ -56,8 +56,8 @@ export class BackupRows {
   private readonly replicas: readonly ((slot: number) => boolean)[];
   /** The flush markers of each node, which are read once. */
   private readonly states: KeyspaceState[] = [];
-  /** The pending entries of the journals that may cover any slot. */
-  private wideEntries: readonly Entry[] | undefined = undefined;
+  /** The pending entries of all journals. */
+  private entries: readonly Entry[] | undefined = undefined;
   private undelivered: UndeliveredWrites | undefined = undefined;
   private scratch: Scratch | undefined = undefined;
 
@@ -135,9 +135,9 @@ export class BackupRows {
   /** Returns the pending entries of the open journals, with only their writes to these slots. */
   private async pendingEntries(sources: readonly RowSource[], { from, end }: SlotRange): Promise<Entry[]> {
     if (this.list.topology === undefined) return [];
-    this.wideEntries ??= await pendingEntriesIn(sources, { from: 0, end: HOMES });
-    const narrow = await pendingEntriesIn(sources, { from: Math.max(from, HOMES), end });
-    return entriesWithin([...this.wideEntries, ...narrow], { from, end });
+    // The journal of a wide lease may lie in any slot.
+    this.entries ??= await pendingEntriesIn(sources, { from: 0, end: SLOT_COUNT });
+    return entriesWithin(this.entries, { from, end });
   }
 
   /** Applies the journal entries, as a replica would that revokes the lease, ends the locks, and delivers the writes. */

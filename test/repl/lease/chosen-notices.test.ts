@@ -4,7 +4,7 @@ import { ChosenNotices } from '../../../src/repl/lease/chosen-notices.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 
 /**
- * Of a hundred entries, those of which the others were told within 5 ms of the last. A read waits for the entry
+ * Of a hundred entries, those of which the others were told within 25 ms of the last. A read waits for the entry
  * `awaited`.
  */
 async function told({ gapMs, rows, awaited }: { gapMs: number; rows: number; awaited?: number }): Promise<number[]> {
@@ -22,7 +22,7 @@ async function told({ gapMs, rows, awaited }: { gapMs: number; rows: number; awa
     notices.chosen({ stamp, actor: 1 }, rows);
     if (stamp === awaited) notices.awaited();
   }
-  await loop.advance(5);
+  await loop.advance(25);
   return stamps;
 }
 
@@ -35,6 +35,6 @@ void test('one that a read waits for is told at once, and so are those after it'
 });
 
 void test('large entries, and those that come now and then, are all told', async () => {
-  assert.equal((await told({ gapMs: 0.3, rows: 9 })).length, 100);
-  assert.equal((await told({ gapMs: 5, rows: 4 })).length, 100);
+  assert.equal((await told({ gapMs: 0.3, rows: 49 })).length, 100);
+  assert.equal((await told({ gapMs: 25, rows: 4 })).length, 100);
 });

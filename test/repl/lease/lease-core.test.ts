@@ -44,15 +44,13 @@ class Model {
   constructor(seed: number) {
     const random = new Prng(seed);
     const isWide = random.chance(0.4);
-    const isTransfer = !isWide && random.chance(0.3);
     this.random = random;
     this.others = random.pick([[2], [2, 3], [2, 3, 4, 5]]);
-    this.needsHolds = isWide || isTransfer;
+    this.needsHolds = isWide;
     this.core = new LeaseCore({
       self: 1,
       replicas: { current: [1, ...this.others], incoming: [] },
       isWide,
-      isTransfer,
       mayOpen: () => random.chance(0.95),
       mayRepair: () => random.chance(0.8),
       isTopologyUnchanged: () => random.chance(0.95),
@@ -220,7 +218,6 @@ function openLease(): LeaseCore {
     self: 1,
     replicas: { current: [1, 2, 3], incoming: [] },
     isWide: true,
-    isTransfer: false,
     mayOpen: () => true,
     mayRepair: () => true,
     isTopologyUnchanged: () => true,

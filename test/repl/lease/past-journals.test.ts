@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { type Version, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { PastJournals } from '../../../src/repl/lease/past-journals.ts';
 import { discardedIn, outcomeOfEntry } from '../../../src/repl/replica/journal-state.ts';
-import { HOMES, spanOfSlot } from '../../../src/repl/replica/span.ts';
+import { spanOfSlot } from '../../../src/repl/replica/span.ts';
 import { slotRanges } from '../../../src/repl/replica/slot-list.ts';
 
 const at = (stamp: number): Version => ({ stamp, actor: 1 });
@@ -21,7 +21,7 @@ void test('a lease drops only the journals whose slots it is known to have compa
     PAST.slice(2),
   );
   assert.deepEqual(past.beyond(spanOfSlot(1), PAST), PAST);
-  assert.deepEqual(past.beyond(spanOfSlot(HOMES), PAST), []);
+  assert.deepEqual(past.beyond(spanOfSlot(9_000), PAST), PAST, 'any slot may have been the home of a wide lease');
 });
 
 void test('whichever journals are dropped, the others keep their outcomes, and no entry becomes chosen', () => {

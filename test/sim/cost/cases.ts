@@ -51,7 +51,7 @@ const CONSTANT = [
   ['SET @new 1 ; DELIFEQ @new 1', 'LCS @number @number2', 'MGET @number @number2', 'MGET @hash @number2'],
   ['MSET @number # @number2 #', 'MSETNX @new2 1 @string 1', 'MSETEX 2 @number # @number2 # EX 9#'],
   ['SETBIT @string 7 0 ; SETBIT @string 7 1', 'BITFIELD @string INCRBY u8 800 1', 'BITFIELD_RO @string GET u8 800'],
-  ['PFADD @hll #', 'PFCOUNT @hll', 'PFMERGE @new2 @hll'],
+  ['PFADD @hll # a# b# c# d# e#', 'PFCOUNT @hll', 'PFMERGE @new2 @hll'],
 
   // Hashes.
   on('hash', 'HGET HMGET HLEN HSTRLEN HEXISTS HINCRBY HINCRBYFLOAT HSCAN HRANDFIELD HSETNX'),

@@ -11,6 +11,7 @@ import type { Host } from '../node/network.ts';
 import { CLIENT_PORT, machineName } from '../node/setting.ts';
 import { Stage } from '../node/stage.ts';
 import { type Work, workSince, workSoFar } from './meter.ts';
+import { replicaModule } from '../../../src/wiring/replica.ts';
 
 export const ROUND_TRIP_MS = 2;
 
@@ -76,8 +77,16 @@ export class Rig {
       const before = workSoFar();
       await this.pause(1.1);
       const { messages, recordsWritten } = workSince(before);
-      if (messages + recordsWritten === 0) return;
+      if (messages + recordsWritten === 0 && !this.hasPendingEntry) return;
     }
+  }
+
+  /** A replica writes the last round of a lease only after a delay. */
+  private get hasPendingEntry(): boolean {
+    return this.stage.machines.some(({ node }) => {
+      const journals = node?.modules.partsOf(replicaModule)?.replica.journals;
+      return journals?.opened.some(({ home }) => journals.pendingAt(home) !== undefined) === true;
+    });
   }
 
   /** Includes what the nodes still do for the requests after they have replied. */

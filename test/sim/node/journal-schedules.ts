@@ -204,3 +204,31 @@ export async function missedOpening(seed: number): Promise<string | undefined> {
     stage.violations[0] ?? (seen === `$${added}` ? undefined : `${added} were added, and it is ${seen ?? 'nothing'}`)
   );
 }
+
+/** The lease is revoked without a round that only its holder has accepted, and then the holder returns. */
+export async function unchosenRound(seed: number): Promise<string | undefined> {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const [holder, other] = stage.replicasOf(ROW) as [number, number];
+  await openJournal(stage, holder);
+  stage.isolate(holder, 'both');
+  await stage.ask(holder, 'SET', OTHER, 'unchosen');
+  await increment(stage, other, ROW);
+  stage.network.mendAll();
+  await stage.loop.advance(5_000);
+  const seen = await stage.ask(holder, 'GET', OTHER);
+  return stage.violations[0] ?? (seen === 'nil' ? undefined : `a round that was not chosen has left ${seen}`);
+}
+
+/** A relayed command is chosen, and the leaseholder dies before the origin has heard of it. */
+export async function lostParcelAnswer(seed: number): Promise<string | undefined> {
+  const stage = (await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000 })).withFastDisks();
+  const [holder, origin, third] = stage.replicasOf(ROW) as [number, number, number];
+  await openJournal(stage, holder, TOLD_MS);
+  stage.isolate(origin, 'in');
+  const replied = stage.begin(origin, 'INCR', OTHER);
+  await stage.until(() => replicaAt(stage, third).held(rowOf(OTHER))?.value !== undefined, 'the round is applied', 1);
+  must(stage.machines[holder], 'a machine').end('killed');
+  stage.network.mend(must(stage.machines[third], 'a machine').name, must(stage.machines[origin], 'a machine').name);
+  const reply = await stage.loop.settle(replied);
+  return stage.violations[0] ?? (reply === ':1' ? undefined : `the first increase was answered ${reply}`);
+}

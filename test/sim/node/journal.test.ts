@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { lookup } from '../../../src/engine/store.ts';
 import { latin1 } from '../../../src/util/bytes.ts';
 import { must } from '../../../src/util/assert.ts';
-import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { differingRows } from './equality.ts';
 import { clusterOf, rowOf } from './inside.ts';
@@ -144,44 +143,6 @@ scenario(
     assert.equal(await infoOf(stage, writer, 'journals'), 1);
   },
 );
-
-scenario('the journal goes to the node whose clients send its transactions, and on to another one', async (seed) => {
-  const stage = await withFastDisks(seed);
-  const opened = await withJournal(stage);
-  let { moved } = opened;
-  for (const client of [(opened.writer + 1) % 3, opened.writer]) {
-    for (let i = 0; i < 2 * thresholds.transferLead; i++) assert.equal(await move(stage, client), `:${++moved}`);
-    assert.equal(await infoOf(stage, client, 'journals_borrowed'), 1);
-    const forwarded = await infoOf(stage, client, 'forwarded');
-    // The others send their changes there, and it stays for a while, wherever they come from.
-    for (let i = 0; i <= thresholds.transferCooldownMs / 500; i++) {
-      assert.equal(await move(stage, client), `:${++moved}`);
-      if (i % 5 === 0) assert.equal(await move(stage, (client + 1) % 3), `:${++moved}`);
-      await stage.loop.advance(500);
-    }
-    assert.equal(await infoOf(stage, client, 'forwarded'), forwarded);
-    await expectMoved(stage, [0, 1, 2], moved);
-  }
-  assert.deepEqual(stage.violations, []);
-});
-
-scenario('a key that expires in a journal that was lent does not close it', async (seed) => {
-  const stage = await withFastDisks(seed);
-  const client = ((await withJournal(stage)).writer + 1) % 3;
-  for (let i = 0; i < 2 * thresholds.transferLead; i++) await move(stage, client);
-  assert.equal(await stage.ask(client, 'SET', '{slot}lock', 'x', 'PX', '100'), '+OK');
-  await stage.loop.advance(2_000);
-  const fields = ['journals_borrowed', 'journals', 'expired_keys'];
-  for (const field of fields) assert.equal(await infoOf(stage, client, field), 1, field);
-});
-
-scenario('it stays with the coordinator while transactions come from all nodes', async (seed) => {
-  const stage = await Stage.open({ nodes: 3, seed });
-  const { moved } = await withJournal(stage);
-  for (let more = 1; more <= 6 * thresholds.transferLead; more++)
-    assert.equal(await move(stage, more % 3), `:${moved + more}`);
-  for (const index of [0, 1, 2]) assert.equal(await infoOf(stage, index, 'journals_borrowed'), 0);
-});
 
 /** Keeps the journal in use for so long, and sees that the replicas have the same of this key by then, and know it. */
 async function expectHealed(stage: Stage, writer: number, key: string): Promise<void> {

@@ -164,7 +164,7 @@ scenario('a fence gives a large collection a new version under a lease, although
   assert.equal(stage.openJournals(1), 1);
 });
 
-scenario('a lease returns to the first replica, to which the other members send their transactions', async (seed) => {
+scenario('a member that is no replica finds the lease of a stand-in, and relays to it', async (seed) => {
   const stage = (await Stage.open({ nodes: 4, seed, requestTimeoutMs: 5_000 })).withFastDisks();
   const replicas = stage.replicasOf('{tag}');
   const [first, standIn] = replicas as [number, number];
@@ -190,7 +190,12 @@ scenario('a lease returns to the first replica, to which the other members send 
   await work();
   assert.deepEqual([first, standIn].map(holds), [false, true]);
   machineAt(stage, first).resume();
+  await stage.loop.advance(1_000);
+  const leased = (): number =>
+    clusterOf(machineAt(stage, standIn)).coordinator.leases?.metrics['journalTransactions'] ?? 0;
+  const before = leased();
   await work();
-  assert.deepEqual([first, standIn].map(holds), [true, false]);
+  assert.deepEqual([first, standIn].map(holds), [false, true]);
+  assert.equal(leased() - before, 100);
   assert.equal(await stage.ask(outsider, 'GET', '{tag}a'), '$200');
 });

@@ -157,9 +157,7 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
   const formation = nodes === 1 ? undefined : await formationOf({ nodes: joins ? nodes - 1 : nodes, replicas });
   const scene = new Scene(options, swarm, formation);
   thresholds.wide = swarm.hasWideJournals ? 2 : Infinity;
-  // So that journals change nodes while faults happen.
-  thresholds.transferLead = 2;
-  thresholds.transferCooldownMs = 300;
+  thresholds.collisions = swarm.hasWideJournals ? 6 : Infinity;
   const unhandled = (reason: unknown): void => scene.threw(reason);
   process.on('unhandledRejection', unhandled);
   try {

@@ -20,6 +20,8 @@ import { rowOf } from './inside.ts';
 import {
   journalOfOldRows,
   lonelyJournal,
+  lostParcelAnswer,
+  unchosenRound,
   missedOpening,
   restartedWriter,
   twoClosers,
@@ -588,6 +590,8 @@ export const schedules = {
   changedRows,
   killedAfterStop,
   lonelyJournal,
+  lostParcelAnswer,
+  unchosenRound,
   journalOfOldRows,
   untoldEntry,
   restartedWriter,

@@ -1,0 +1,163 @@
+/**
+ * A *parcel* has the requests that one node relays to one lease in one tick. A request has the next *steps* of one
+ * connection, and a step has the commands that are atomic together. The bus method is FORWARD; numbers are big-endian.
+ *
+ * ```
+ * parcel    u8 format (8) | u32 origin | u8 1 if it is a learner | u32 ms left | u32 length, name of one key | requests, to the end
+ * request   u8 flags: 1 RESP3, 2 transaction, 4 waits for locks | u16 watched keys, each: u32 length, name | versions
+ *           u16 steps, each: u16 commands, as in codecs/forward-codec.ts
+ * answer    u8 1 | version of the round | u32 keys, each: u32 length, name | version
+ *             for each request: u8 why it stopped | the replies of its steps, as an array (codecs/reply-codec.ts)
+ *           u8 2 no quorum, 3 uncertain, 4 overloaded, 8 no such lease
+ * ```
+ *
+ * Decoding malformed bytes throws `DamagedError`.
+ */
+
+import type { MemberId } from '../../cluster/member.ts';
+import type { Reply } from '../../commands/reply.ts';
+import type { Client } from '../../dispatch/client.ts';
+import type { RowName } from '../../keyspace/rows/row-name.ts';
+import type { RowMark } from '../../keyspace/rows/row.ts';
+import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
+import type { Version } from '../../keyspace/versions/version.ts';
+import type { WorkOutcome } from '../../repl/lease/round-work.ts';
+import { readName } from '../../repl/register/row-writes.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
+import { pooledCopy } from '../../util/bytes.ts';
+import { type ForwardedCommand, readCommand, readMarks, writeCommandTo, writeMarks } from '../codecs/forward-codec.ts';
+import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
+import type { MarkedRows } from '../codecs/transaction-codec.ts';
+import type { RowCommand } from '../row-handler.ts';
+
+export const PARCEL_FORMAT = 8;
+const flag = { RESP3: 1, TRANSACTION: 2, WAITS: 4 } as const;
+const CHOSEN = 1;
+const FAILURES = { 'no-quorum': 2, uncertain: 3, overloaded: 4, unleased: 8 } as const;
+/** After `again` the remaining steps may be relayed again. After `declined` the next one must take another path. */
+const STOPS = ['done', 'again', 'declined'] as const;
+
+export type Step = readonly RowCommand[];
+export type Stop = (typeof STOPS)[number];
+export type ParcelFailure = Exclude<WorkOutcome, 'chosen'>;
+
+export interface Request {
+  readonly client: Client;
+  readonly steps: readonly Step[];
+  /** The keys that its only step watches. */
+  readonly watched: MarkedRows | undefined;
+  /** Whether it would need a transaction without the lease. */
+  readonly isTransaction: boolean;
+  /** Otherwise a locked key makes the leaseholder decline it at once. */
+  readonly waitsForLocks: boolean;
+}
+
+export interface Parcel {
+  readonly origin: MemberId;
+  readonly isLearner: boolean;
+  readonly leftMs: number;
+  readonly row: RowName;
+  readonly requests: readonly Request[];
+}
+
+export interface Result {
+  /** For each step that has run, the replies of its commands, or a null array if a watched key has changed. */
+  readonly replies: Reply[];
+  stop: Stop;
+}
+
+export interface ParcelAnswer {
+  readonly version: Version;
+  /** The keys that the commands have used. Those that were written have the version of the round. */
+  readonly versions: ReadonlyMap<RowName, Version>;
+  readonly results: readonly Result[];
+}
+
+export interface ParcelReceiver {
+  /** Throws `DamagedError` if the command is unknown. */
+  resolve(command: ForwardedCommand): RowCommand;
+  standIn(isResp3: boolean): Client;
+}
+
+export function commandsIn(steps: readonly Step[]): number {
+  let count = 0;
+  for (const { length } of steps) count += length;
+  return count;
+}
+
+const scratch = new ByteWriter();
+
+/** `toSend` may replace the commands of a step. */
+export function encodeParcel(parcel: Parcel, toSend: (step: Step) => Step): Uint8Array {
+  const out = scratch.clear().u8(PARCEL_FORMAT).u32(parcel.origin).u8(Number(parcel.isLearner));
+  out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(parcel.leftMs)))).name(parcel.row);
+  for (const { client, steps, watched, isTransaction, waitsForLocks } of parcel.requests) {
+    const protocol = client.protocol === 3 ? flag.RESP3 : 0;
+    out.u8(protocol | (isTransaction ? flag.TRANSACTION : 0) | (waitsForLocks ? flag.WAITS : 0));
+    out.u16(watched?.size ?? 0);
+    if (watched !== undefined) for (const [row, marks] of watched) writeMarks(out.name(row), marks);
+    out.u16(steps.length);
+    for (const step of steps) {
+      out.u16(step.length);
+      for (const call of toSend(step)) writeCommandTo(out, call);
+    }
+  }
+  return pooledCopy(out.written());
+}
+
+/** The arguments point into `payload`, which must not change while they are in use. */
+export function decodeParcel(payload: Uint8Array, receiver: ParcelReceiver): Parcel {
+  const from = new ByteReader(payload, 1);
+  const requests: Request[] = [];
+  const parcel = { origin: from.u32(), isLearner: from.u8() === 1, leftMs: from.u32(), row: readName(from), requests };
+  do {
+    const flags = from.u8();
+    if (flags >= 2 * flag.WAITS) throw new DamagedError('a relayed request has unknown flags');
+    let watched: Map<RowName, readonly RowMark[]> | undefined;
+    for (let left = from.u16(); left > 0; left--) (watched ??= new Map()).set(readName(from), readMarks(from));
+    const steps: Step[] = [];
+    for (let left = from.u16(); left > 0; left--) {
+      const step: RowCommand[] = [];
+      for (let calls = from.u16(); calls > 0; calls--) step.push(receiver.resolve(readCommand(from, payload)));
+      steps.push(step);
+    }
+    requests.push({
+      client: receiver.standIn((flags & flag.RESP3) !== 0),
+      steps,
+      watched,
+      isTransaction: (flags & flag.TRANSACTION) !== 0,
+      waitsForLocks: (flags & flag.WAITS) !== 0,
+    });
+  } while (from.left > 0);
+  return parcel;
+}
+
+export function encodeParcelAnswer(answer: ParcelAnswer | ParcelFailure): Uint8Array {
+  if (typeof answer === 'string') return Uint8Array.of(FAILURES[answer]);
+  const out = putVersion(scratch.clear().u8(CHOSEN), answer.version).u32(answer.versions.size);
+  for (const [row, version] of answer.versions) putVersion(out.name(row), version);
+  for (const { stop, replies } of answer.results) writeReplyValue(out.u8(STOPS.indexOf(stop)), replies);
+  return pooledCopy(out.written());
+}
+
+/** Decodes the answer to a parcel of so many requests into new memory. */
+export function decodeParcelAnswer(from: ByteReader, requests: number): ParcelAnswer | ParcelFailure {
+  const kind = from.u8();
+  if (kind !== CHOSEN) {
+    const failure = (Object.keys(FAILURES) as ParcelFailure[]).find((each) => FAILURES[each] === kind);
+    if (failure === undefined) throw new DamagedError('the answer to a parcel has an unknown type');
+    return failure;
+  }
+  const version = takeVersion(from);
+  const versions = new Map<RowName, Version>();
+  for (let left = from.u32(); left > 0; left--) versions.set(from.name(), takeVersion(from));
+  const results: Result[] = [];
+  while (results.length < requests) {
+    const stop = STOPS[from.u8()];
+    const replies = readReplyValue(from);
+    if (stop === undefined || !Array.isArray(replies)) throw new DamagedError('a relayed request has no valid result');
+    results.push({ replies, stop });
+  }
+  from.finish();
+  return { version, versions, results };
+}
