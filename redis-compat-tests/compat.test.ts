@@ -1,7 +1,7 @@
 /**
  * Every case of `cases/` against a real redis-server and against Kvorum, in RESP2 and in RESP3. With
  * KVORUM_COMPAT_SELF=1 the subject is a second redis-server: what differs then is a fault of the case.
- * With KVORUM_TEST_NODES=3 it is a cluster of three nodes.
+ * With KVORUM_TEST_NODES=3 it is a cluster of three nodes, and with KVORUM_LEASED_NODES=3 one under a lease.
  */
 
 import assert from 'node:assert/strict';
@@ -12,12 +12,15 @@ import type { Case } from './harness/case-file.ts';
 import { loadCases } from './harness/load-cases.ts';
 import { describe as explain, Reset, runCase } from './harness/run-case.ts';
 import { type Servers, startServers } from './harness/servers.ts';
+import { LeasedReset, needsRegisters } from './harness/leased-reset.ts';
 
 const SELF = process.env['KVORUM_COMPAT_SELF'] === '1';
-const NODES = Number(process.env['KVORUM_TEST_NODES'] ?? 1);
+const LEASED_NODES = process.env['KVORUM_LEASED_NODES'];
+const NODES = Number(LEASED_NODES ?? process.env['KVORUM_TEST_NODES'] ?? 1);
 
 function runsNow(entry: Case, protocol: 2 | 3): boolean {
   if (NODES > 1 && entry.apart !== undefined) return false;
+  if (LEASED_NODES !== undefined && needsRegisters(entry)) return false;
   return entry.protocols.includes(protocol) && !(SELF && (entry.from !== undefined || entry.oracle === 'cluster'));
 }
 
@@ -27,7 +30,7 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
 
   before(async () => {
     servers = await startServers(SELF ? 'self' : NODES);
-    reset = new Reset(servers.ports);
+    reset = LEASED_NODES === undefined ? new Reset(servers.ports) : new LeasedReset(servers.ports);
   });
 
   after(async () => {

@@ -124,9 +124,13 @@ export class Reset {
     ];
     for (const port of this.ports) {
       for (const command of words) await this.send(port, command);
-      const reply = await this.send(port, ['FLUSHALL']);
-      if (show(reply) !== '+OK') throw new Error(`FLUSHALL answered ${show(reply)}`);
+      await this.empty(port);
     }
+  }
+
+  protected async empty(port: number): Promise<void> {
+    const reply = await this.send(port, ['FLUSHALL']);
+    if (show(reply) !== '+OK') throw new Error(`FLUSHALL answered ${show(reply)}`);
   }
 
   async blockedClients(port: number): Promise<number> {
@@ -148,7 +152,7 @@ export class Reset {
   }
 
   /** Cases may kill every connection, so these are opened again when they are gone. */
-  private async send(port: number, words: readonly string[]): Promise<Tree> {
+  protected async send(port: number, words: readonly (string | Buffer)[]): Promise<Tree> {
     let admin = this.admins.get(port);
     if (admin === undefined || admin.closed) {
       admin = await TestConnection.open(port);

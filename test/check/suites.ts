@@ -54,6 +54,11 @@ export const SUITES: Readonly<Record<string, Suite>> = {
         .filter((file) => file !== 'test/released/upgrade.test')
         .map((file) => testStep(file, { [LONG_TESTS]: '1' })),
       COMPAT_ON_THREE_NODES,
+      {
+        ...testStep('redis-compat-tests/compat.test', { KVORUM_LEASED_NODES: '3' }),
+        name: 'redis-compat-tests/compat.test under a lease',
+        lane: 'alone',
+      },
       onThreeNodes('test/search/aggregate.test', 'KVORUM_AGGREGATE_NODES'),
       onThreeNodes('test/search/commands.test', 'KVORUM_SEARCH_NODES'),
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),

@@ -1,0 +1,46 @@
+/** Lets each case on three nodes begin under a lease on all keys. */
+
+import assert from 'node:assert/strict';
+import type { Case } from './case-file.ts';
+import { commandOf, type Ports, Reset } from './run-case.ts';
+import { leafBytes, show } from './tree.ts';
+
+const DATABASES = 16;
+const MAX_WAIT_MS = 30_000;
+/** A transaction that leaves nothing behind. */
+const DEMAND = ['DEL', 'lease:a', 'lease:b'];
+
+/** A flush ends the lease, and delays the next. DEBUG OBJECT shows the node's own copy, which gets a round's writes later. */
+export function needsRegisters({ steps }: Case): boolean {
+  return steps.some(({ words }) => /^FLUSH|^DEBUG OBJECT/.test(commandOf(words)));
+}
+
+export class LeasedReset extends Reset {
+  private readonly subjects: readonly number[];
+
+  constructor(ports: Ports) {
+    super(ports);
+    this.subjects = ports.subjects;
+  }
+
+  /** The first connection of a case goes to the first node, which must relay if the second has the lease. */
+  override async run(): Promise<void> {
+    await super.run();
+    const holder = this.subjects[1] as number;
+    for (let database = DATABASES - 1; database >= 0; database--) {
+      await this.send(holder, ['SELECT', String(database)]);
+      if (show(await this.send(holder, ['DBSIZE'])) === ':0') continue;
+      const keys = await this.send(holder, ['KEYS', '*']);
+      if ('items' in keys && keys.items.length > 0) await this.send(holder, ['DEL', ...keys.items.map(leafBytes)]);
+    }
+    const untilMs = Date.now() + MAX_WAIT_MS;
+    do {
+      assert.ok(Date.now() < untilMs, 'no lease is opened');
+      await this.send(holder, DEMAND);
+    } while (!show(await this.send(holder, ['KV.EXPLAIN', ...DEMAND])).includes('holds a lease'));
+  }
+
+  protected override async empty(port: number): Promise<void> {
+    if (!this.subjects.includes(port)) await super.empty(port);
+  }
+}
