@@ -61,7 +61,7 @@ export interface RowTask extends Receipted {
    * Called instead of `done` if another replica should run the write, because this node has not yet copied the elements
    * of the collection, or because another node holds a lease on the row.
    */
-  passOn?(): void;
+  readonly passOn?: (() => void) | undefined;
   /**
    * The replicas that forwarded this write to this node. They can be sent the reply before the write is chosen, and
    * pass it to their client once they have accepted the proposal themselves (learner-reply.ts).

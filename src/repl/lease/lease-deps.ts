@@ -50,18 +50,26 @@ export interface LeaseDeps {
  */
 export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
-/** Makes one write to the register of the journal at `home`. */
+/** Makes one write to the register of the journal at `home`. While `mayYield` holds, it fails rather than retry against another proposer. */
 export async function writeJournal(
   { env, coordinator }: LeaseDeps,
   home: number,
   change: JournalChange,
   timeoutMs: number = LEASE_LIMITS.journalWriteMs,
+  mayYield?: () => boolean,
 ): Promise<ChangeOutcome<undefined>> {
   // Yield first. The caller may be in the middle of a request at this node's replica, and the write must not re-enter
   // the replica's code.
   await Promise.resolve();
   return await new Promise((done) => {
-    const task = { elements: 'here', nextState: change, done } as const;
+    const task = {
+      elements: 'here',
+      nextState: change,
+      done,
+      get passOn() {
+        return mayYield?.() === true ? () => done({ kind: 'no-quorum' }) : undefined;
+      },
+    } as const;
     coordinator.submit(journalRowOf(home), task, monotonicMs(env.clock) + timeoutMs);
   });
 }

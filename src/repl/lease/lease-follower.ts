@@ -43,9 +43,9 @@ export class LeaseFollower {
       isOwn,
       isHeld: (id) => this.promptHolderOf(id) !== undefined,
       isReplaced: (home, id) => this.isReplaced(home, id),
-      change: (home, change, failed) => {
+      change: (home, change, failed, mayYield) => {
         const timeoutMs = limitMs(deps, home, 'revocationWriteMs') * 2 ** failed;
-        return writeJournal(deps, home, change, Math.min(timeoutMs, LEASE_LIMITS.journalWriteMs));
+        return writeJournal(deps, home, change, Math.min(timeoutMs, LEASE_LIMITS.journalWriteMs), mayYield);
       },
       revoking: (home, id) => this.warnHolder(home, id),
       revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),

@@ -43,8 +43,13 @@ export interface RevokerDeps {
   revoking(home: number, id: Version): void;
   /** Called after an attempt that has found the journal open. */
   revoked(home: number): void;
-  /** Makes one write to the journal's register, after this many consecutive ones have failed. */
-  change(home: number, change: JournalChange, failed: number): Promise<ChangeOutcome<undefined>>;
+  /** Makes one write to the journal's register, after this many consecutive ones have failed. See `writeJournal`. */
+  change(
+    home: number,
+    change: JournalChange,
+    failed: number,
+    mayYield: () => boolean,
+  ): Promise<ChangeOutcome<undefined>>;
 }
 
 interface Pause {
@@ -101,6 +106,9 @@ export class LeaseRevoker {
     let known: Version | undefined;
     let isOver = false;
     let failed = 0;
+    // A node loses its connections one by one, so it may begin just before it finds itself cut off.
+    const wasHeld = this.deps.isHeld(id);
+    const isNeedless = (): boolean => !wasHeld && !wasOpen && this.deps.isHeld(id);
     for (let tries = 0; !isOver && tries < MAX_STEPS && !this.deps.isOwn(home); tries++) {
       let proposed: Version | undefined;
       const before = known;
@@ -121,11 +129,11 @@ export class LeaseRevoker {
         else isOver = true;
         return encodeJournal(next, ballot);
       };
-      const outcome = await this.deps.change(home, change, failed);
+      const outcome = await this.deps.change(home, change, failed, isNeedless);
       this.deps.abstaining.delete(home);
       failed = outcome.kind === 'done' ? 0 : failed + 1;
       known = outcome.kind === 'done' ? proposed : undefined;
-      if (outcome.kind !== 'done') isOver = this.deps.isReplaced(home, id);
+      if (outcome.kind !== 'done') isOver = isNeedless() || this.deps.isReplaced(home, id);
     }
     return { wasOpen, upTo };
   }

@@ -84,3 +84,26 @@ void test('it makes no further write once its closing of the journal is chosen',
   await turn();
   assert.deepEqual(wasOpen, [true, false]);
 });
+
+void test('it yields to a holder that is prompt again, unless that was prompt all along or an entry is proposed', async () => {
+  const last = encodeEntry({ version: ID, was: [], writes: new Map() });
+  const yields = async (wasHeld: boolean, proposes: boolean): Promise<boolean[]> => {
+    const answers: boolean[] = [];
+    let isHeld = wasHeld;
+    new LeaseRevoker({
+      ...idleDeps([2]),
+      isHeld: () => isHeld,
+      change: (_home, change, _failed, mayYield) => {
+        isHeld = true;
+        if (proposes) change(encodeJournal({ ...LEASE, isOpen: true, last }, ID), { stamp: 10, actor: 1 });
+        answers.push(mayYield());
+        return Promise.resolve({ kind: 'no-quorum' });
+      },
+    }).revoke(0, ID);
+    await turn();
+    return answers.slice(0, 2);
+  };
+  assert.deepEqual(await yields(false, false), [true]);
+  assert.deepEqual(await yields(true, false), [false, false]);
+  assert.deepEqual(await yields(false, true), [false, false]);
+});
