@@ -10,8 +10,8 @@ import { LEASE_LIMITS } from './lease-limits.ts';
 
 /** A batch with this many commands has spread its fixed costs. Waiting would only keep the next node idle. */
 const LARGE_BATCH = 48;
-/** The delay is at most this many times what a batch takes, which shows how busy the machines are. */
-const BATCH_TIMES = 4;
+/** A batch waits for as long as the one before it may still take, and this many times the usual wait. */
+const USUAL_WAITS = 2;
 const SMOOTHING = 0.1;
 const MAX_PAUSE = 256;
 /** A wait in vain doubles the next pause, and any other shortens it by this factor. So most waits must succeed. */
@@ -28,6 +28,8 @@ export class CommitDelay<Sender> {
   private readonly awaited = new Set<Sender>();
   private startedMs = 0;
   private batchMs = 0;
+  private heldMs = 0;
+  private usualWaitMs = 0;
   private untilMs = 0;
   private commands = 0;
   private timer: Timer | undefined = undefined;
@@ -42,9 +44,10 @@ export class CommitDelay<Sender> {
 
   /** Called when a batch starts, before `expect` is called for each of its senders. */
   started(): void {
-    if (this.timer !== undefined) this.pause = Math.floor(this.pause * RELIEF);
-    this.timer?.cancel();
-    this.timer = undefined;
+    if (this.timer !== undefined) {
+      this.pause = Math.floor(this.pause * RELIEF);
+      this.endWait();
+    }
     this.startedMs = this.deps.nowMs();
     this.untilMs = Infinity;
     this.commands = 0;
@@ -63,7 +66,7 @@ export class CommitDelay<Sender> {
   }
 
   private get limitMs(): number {
-    return Math.min(LEASE_LIMITS.commitDelayMs, 1 + Math.ceil(BATCH_TIMES * this.batchMs));
+    return Math.min(LEASE_LIMITS.commitDelayMs, 1 + Math.ceil(this.batchMs + USUAL_WAITS * this.usualWaitMs));
   }
 
   arrived(sender: Sender, commands: number): void {
@@ -74,13 +77,22 @@ export class CommitDelay<Sender> {
   /** Whether the batch that could start now should wait. */
   holdsBack(): boolean {
     if (this.awaited.size === 0 || this.commands >= LARGE_BATCH) return false;
-    if (this.timer === undefined && this.deps.nowMs() >= this.untilMs) return false;
-    this.timer ??= this.deps.after(this.limitMs, this.giveUp);
+    if (this.timer !== undefined) return true;
+    this.heldMs = this.deps.nowMs();
+    if (this.heldMs >= this.untilMs) return false;
+    this.timer = this.deps.after(this.limitMs, this.giveUp);
     return true;
   }
 
-  private readonly giveUp = (): void => {
+  private endWait(): void {
+    this.timer?.cancel();
     this.timer = undefined;
+    const waitMs = Math.min(LEASE_LIMITS.commitDelayMs, this.deps.nowMs() - this.heldMs);
+    this.usualWaitMs += SMOOTHING * (waitMs - this.usualWaitMs);
+  }
+
+  private readonly giveUp = (): void => {
+    this.endWait();
     this.awaited.clear();
     this.pauseLeft = this.pause = Math.min(MAX_PAUSE, 2 * this.pause + 1);
     this.resume();
