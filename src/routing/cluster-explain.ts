@@ -15,19 +15,18 @@ import { isWrite } from '../commands/command.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { ClusterDeps } from '../dispatch/cluster/router.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
-import { plan, Planned, planOf } from './cluster-plan.ts';
+import { isFlush, plan, Planned, planOf } from './cluster-plan.ts';
 import type { LineScheduler } from './pipeline/line-scheduler.ts';
 import { type AnyPath, FLUSH_MARKER, LOCAL, route, type Route, type Shortcut, type Write } from './route.ts';
 import type { SeveralRows } from './several-rows.ts';
 import type { SoleReplica } from './sole-replica.ts';
 import type { Clock } from '../env/env.ts';
+import type { ClusterRouter } from './cluster-router.ts';
 
 interface ExplainedRunner extends SeveralRowsDeps {
-  readonly isAlone: boolean;
+  readonly router: ClusterRouter;
   readonly lines: LineScheduler;
   readonly sole: SoleReplica | undefined;
-  takes(command: AnyCommand): boolean;
-  isSplit(client: Client, command: AnyCommand, args: Args): boolean;
 }
 
 interface ExplainDeps {
@@ -43,7 +42,7 @@ export async function explain(deps: ExplainDeps, client: Client, command: AnyCom
   const { runner, view } = deps;
   const planned = new Planned();
   planOf(command, args, planned);
-  const isRouted = runner.takes(command) && view.topology !== undefined;
+  const isRouted = runner.router.takes(command) && view.topology !== undefined;
   if (planned.kind === plan.ROW && isRouted)
     return explainOneKey(deps, runner.part(client, command, args, planned.keyAt));
   const write = planned.kind === plan.ROWS && isRouted ? firstWriteOf(deps, client, command, args) : undefined;
@@ -56,8 +55,8 @@ export async function explain(deps: ExplainDeps, client: Client, command: AnyCom
 
 function fixedRouteOf(runner: ExplainedRunner, command: AnyCommand): Route<AnyPath> | undefined {
   if (!isWrite(command)) return undefined;
-  if (runner.isAlone) return LOCAL;
-  return command.name === 'flushall' || command.name === 'flushdb' ? FLUSH_MARKER : undefined;
+  if (runner.router.isAlone) return LOCAL;
+  return isFlush(command) ? FLUSH_MARKER : undefined;
 }
 
 /** Returns the shortcuts that the write would try, alone and in a pipeline, if it were not sent through KV.EXPLAIN. */
@@ -75,7 +74,7 @@ function firstWriteOf(
   command: AnyCommand,
   args: Args,
 ): Write | undefined {
-  if (!runner.isSplit(client, command, args))
+  if (!runner.router.isSplit(client, command, args))
     return several.writeOf(client, command, args, runner.levels.beyondOf(client));
   const name = command.eachPairAs as string;
   const run = runner.part(client, table.get(name) as AnyCommand, Args.of(name, args.at(1), args.at(2)), 1);

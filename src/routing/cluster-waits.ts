@@ -119,7 +119,7 @@ export class ClusterWaits implements SharedWaits {
     // Before this node has joined its cluster every command is refused.
     if (!this.isShared) return undefined;
     const timeoutMs = this.timeoutOf(command, args);
-    if (timeoutMs === undefined || this.rows.levelError(client, command, args) !== undefined) return undefined;
+    if (timeoutMs === undefined || this.rows.router.levelError(client, command, args) !== undefined) return undefined;
     const keyCount = (command.blocks?.rows?.(args) ?? keyIndexes(command, args)).length;
     if (keyCount > MAX_ROWS) return Promise.resolve(new ErrorReply(TOO_MANY_KEYS));
     const isMistaken = !isNothing(this.rows.onNoRows(client, command, args));

@@ -42,7 +42,7 @@ export class ClusterRegisters implements SharedRegisters {
   }
 
   get isShared(): boolean {
-    return !this.runner.isAlone;
+    return !this.runner.router.isAlone;
   }
 
   acceptsStale(client: Client, row: RowName): boolean {
