@@ -39,7 +39,7 @@ import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { ClusterRunner } from './cluster-runner.ts';
 import type { Blocking } from '../commands/command.ts';
 import { NO_SUCH_KEY, WRONG_TYPE } from '../commands/errors.ts';
-import { failureText, NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
+import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
 import { typeName } from '../commands/key-row.ts';
 import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
 import { keyIndexes } from '../commands/table.ts';
@@ -50,7 +50,6 @@ import { queuedKeys } from '../dispatch/transaction.ts';
 import { StartingPoints } from '../dispatch/blocking/starting-points.ts';
 import { equalBytes } from '../util/bytes.ts';
 import { leaseOver } from './route.ts';
-import type { Relayed } from './relay/relay.ts';
 
 /** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
@@ -234,24 +233,13 @@ export class ClusterWaits implements SharedWaits {
     const isTransaction = command.blocks?.target !== undefined;
     if (isTransaction) runs.writes.transactions++;
     runs.writes.underWay++;
-    return new Promise((resolve) => {
-      const ended = ({ replies, stop }: Relayed): void => {
-        runs.writes.underWay--;
-        if (stop === 'done' || stop === 'again') resolve((replies[0] as Reply[])[0]);
-        else resolve(stop === 'declined' || stop === 'unleased' ? undefined : new ErrorReply(failureText(stop)));
-      };
-      const steps = [[{ command, args, database }]];
-      const deadlineMs = runs.deadlineMs();
-      runs.relay.send(lease, {
-        client,
-        steps,
-        watched: undefined,
-        isTransaction,
-        waitsForLocks: false,
-        rows,
-        deadlineMs,
-        ended,
-      });
+    const steps = [[{ command, args, database }]];
+    const deadlineMs = runs.deadlineMs();
+    const request = { client, steps, watched: undefined, isTransaction, waitsForLocks: false, rows, deadlineMs };
+    return runs.relay.run(lease, request).then((ran) => {
+      runs.writes.underWay--;
+      if (typeof ran === 'string') return undefined;
+      return Array.isArray(ran.reply) ? (ran.reply[0] as Reply) : ran.reply;
     });
   }
 

@@ -119,7 +119,9 @@ export class LocalTransaction {
       inParts: this.transfers,
       mayEndAsRead: seemsToRead ? () => told?.isTracked !== true || areTraces(this.last.notes) : undefined,
       hasExpired: () => told?.mayRun() === false,
-      takesLocks: () => told?.takeLocks(),
+      takesLocks: () => {
+        if (told !== undefined) told.usesLocks = true;
+      },
       mayCommit: told?.isTracked === true ? (lock) => this.mayCommit(told, lock) : undefined,
       scouts: calls.some((call) => isScript(call.command) && roaming.has(call)),
       body: (states, guess, cells) => this.body(states, guess, cells),

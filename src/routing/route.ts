@@ -152,6 +152,8 @@ export interface Route<Among extends AnyPath = Path> {
   readonly forwardTo: MemberId | undefined;
   /** A description of the routing rule that chose this route, as KV.EXPLAIN shows it. */
   readonly reason: string;
+  /** The lease to which a transaction is relayed. */
+  readonly lease?: LeaseAddress;
 }
 
 // These routes are constants, so that routing a SET allocates nothing.
@@ -199,7 +201,7 @@ export function route(write: Write | LineWrite, view: RouteView): Route | LineRo
         'that node has a large collection that it needs',
       );
     const lease = leaseFor(write, view);
-    if (lease !== undefined) return leased(view, lease.holder, 'one node holds a lease on all its keys');
+    if (lease !== undefined) return { ...leased(view, lease.holder, 'one node holds a lease on all its keys'), lease };
     if (!write.isForwardable) return twoPhase(view, view.self, 'it cannot be forwarded');
     const leaseholder = commonLeaseholder(rows, view);
     if (leaseholder !== undefined) return twoPhase(view, leaseholder, 'that node writes all its keys');

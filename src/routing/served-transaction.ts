@@ -62,10 +62,6 @@ export class ServedTransaction {
     return !this.isPostponed;
   }
 
-  takeLocks(): void {
-    this.usesLocks = true;
-  }
-
   /**
    * Asks the client's node whether the transaction may commit under this lock. That node also gets the reply `done`, in
    * case the final answer is lost.

@@ -302,7 +302,7 @@ export class SeveralRows {
     }
     if (!Array.isArray(reply))
       return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
-    const isRefused = written.size === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
+    const isRefused = written.length === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
     return isRefused ? null : regroup(ordered, reply);
   }
 

@@ -11,7 +11,7 @@ import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import type { TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
-import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
+import type { Version } from '../keyspace/versions/version.ts';
 import type { RowMark } from '../keyspace/rows/row.ts';
 import type { AnyCommand as Command, Client } from '../dispatch/client.ts';
 import type { ClusterKeyspace } from './scans/cluster-keyspace.ts';
@@ -51,7 +51,7 @@ import { leaseFor, route, type TransactionWrite } from './route.ts';
 import { UNKNOWN_COMMAND } from '../repl/forwarding/forward.ts';
 import { keyIndexes } from '../commands/table.ts';
 import type { LeaseAddress } from '../repl/lease/round-work.ts';
-import type { Relayed } from './relay/relay.ts';
+import type { RelayedStep } from './relay/relay.ts';
 import { isScript } from './cluster-plan.ts';
 
 export const NO_MARKS: readonly RowMark[] = [];
@@ -94,8 +94,11 @@ export interface TransactionRunnerDeps {
 interface Transacted extends TransactionReply {
   /** Whether the request's deadline was put off. */
   readonly hadMoreTime?: boolean;
-  /** If so, the relay has noted the versions of its keys at the client. */
-  readonly isRelayed?: boolean;
+}
+
+/** A transaction whose versions have been noted at its client. */
+interface Ended extends Omit<Transacted, 'written'> {
+  readonly written: readonly RowName[];
 }
 
 /** The transaction has had no effect, and is routed again because a lease has opened. No client gets this. */
@@ -129,11 +132,11 @@ export class TransactionRunner {
   ): Promise<Reply> {
     const deadlineMs = this.runs.deadlineMs();
     const { reply, written, hadMoreTime } = await this.run({ client, rows, calls, deadlineMs, isInParts });
-    return this.confirmed(reply, written.keys(), beyond, hadMoreTime ? this.runs.deadlineMs() : deadlineMs);
+    return this.confirmed(reply, written, beyond, hadMoreTime ? this.runs.deadlineMs() : deadlineMs);
   }
 
   /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
-  async run(request: Request): Promise<Transacted> {
+  async run(request: Request): Promise<Ended> {
     const { client, calls } = request;
     const { writes } = this.runs;
     // A backup waits for the writes in flight (features/backups/backups.ts), but not for transactions that only read.
@@ -145,18 +148,14 @@ export class TransactionRunner {
     try {
       const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
       const routed = isLarge ? undefined : await this.runRouted(request);
-      const done =
-        routed !== undefined && (request.isOptional === true || !needsParts(routed))
-          ? routed
-          : await this.runInParts(request);
-      if (done.isRelayed !== true) for (const [row, version] of done.written) client.cluster.noteCommit(row, version);
-      return done;
+      const isOver = routed !== undefined && (request.isOptional === true || !needsParts(routed));
+      return isOver ? routed : noted(client, await this.runInParts(request));
     } finally {
       if (isWrite) writes.underWay--;
     }
   }
 
-  private async runRouted(request: Request): Promise<Transacted> {
+  private async runRouted(request: Request): Promise<Ended> {
     const write = transactionWrite(request.client, request.rows, request.calls);
     if (request.isOptional === true) return await this.followRoute(write, request);
     let missingRow: RowName | undefined;
@@ -186,53 +185,37 @@ export class TransactionRunner {
    * Relays the transaction to a lease, or runs it by two-phase commit here or at another node. The latter yields to a
    * lease that it meets, unless one has declined the transaction.
    */
-  private async followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
+  private async followRoute(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Ended> {
     const { runs } = this;
     // One that seems only to read needs no round (repl/transactions/reading-transaction.ts).
     let mayRelay = !request.calls.every((call) => runs.seemsToRead(call));
-    for (let leasesLeft = MAX_LEASES - 1; ; leasesLeft--) {
-      const lease = mayRelay ? leaseFor(write, runs.routeView) : undefined;
-      if (lease !== undefined) {
+    for (let leasesLeft = MAX_LEASES; ;) {
+      const { lease, forwardTo } = route({ ...write, mayRelay }, runs.routeView);
+      if (lease === undefined) {
+        const locking = { ...write, mayRelay: --leasesLeft > 0 };
+        const done = await (forwardTo === undefined
+          ? this.runHere(locking, request, lacked)
+          : this.forward(forwardTo, locking, request));
+        if (done !== LEASED) return noted(request.client, done);
+      } else {
         // A pipeline relays its commands itself.
-        const relayed = request.isOptional === true ? LEASED : await this.relay(lease, write, request);
+        if (request.isOptional === true) return { reply: null, written: [] };
+        const relayed = await this.relay(lease, write, request);
         if (typeof relayed === 'object') return relayed;
         if (relayed === 'declined') leasesLeft = 0;
       }
-      const locking = { ...write, mayRelay: leasesLeft > 0 };
-      const { forwardTo } = route({ ...write, mayRelay: false }, runs.routeView);
-      const done = await (forwardTo === undefined
-        ? this.runHere(locking, request, lacked)
-        : this.forward(forwardTo, locking, request));
-      if (done !== LEASED) return done;
-      mayRelay = true;
+      mayRelay = lease === undefined;
     }
   }
 
-  private async relay(
-    lease: LeaseAddress,
-    { rows }: TransactionWrite,
-    request: Request,
-  ): Promise<Transacted | 'declined' | 'unleased'> {
+  private async relay(lease: LeaseAddress, { rows }: TransactionWrite, request: Request): Promise<RelayedStep> {
     const { client, calls, deadlineMs } = request;
-    if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
+    const { relay, systemRows } = this.runs;
+    if (calls.some(({ command }) => callsFunctions(command))) await systemRows.followFunctions();
     const marked = [...request.rows].filter(([, marks]) => marks.length > 0);
     const watched = marked.length === 0 ? undefined : new Map(marked);
-    const { replies, stop, written } = await new Promise<Relayed>((ended) => {
-      const isTransaction = !this.onlyReads(calls);
-      this.runs.relay.send(lease, {
-        client,
-        steps: [calls],
-        watched,
-        isTransaction,
-        waitsForLocks: true,
-        rows,
-        deadlineMs,
-        ended,
-      });
-    });
-    if (stop === 'declined' || stop === 'unleased') return stop;
-    if (stop !== 'done' && stop !== 'again') return { reply: new ErrorReply(failureText(stop)), written: NOTHING };
-    return { reply: replies[0] as Reply, written: new Map(written.map((row) => [row, ZERO_VERSION])), isRelayed: true };
+    const isTransaction = !this.onlyReads(calls);
+    return relay.run(lease, { client, steps: [calls], watched, isTransaction, waitsForLocks: true, rows, deadlineMs });
   }
 
   private runHere(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
@@ -438,10 +421,15 @@ export class TransactionRunner {
   }
 }
 
+function noted({ cluster }: Client, done: Transacted): Ended {
+  for (const [row, version] of done.written) cluster.noteCommit(row, version);
+  return { ...done, written: [...done.written.keys()] };
+}
+
 /** Whether the transaction had no effect, because it reads or writes a value that is too large for a message. */
-function needsParts({ reply, written }: TransactionReply): boolean {
+function needsParts({ reply, written }: Ended): boolean {
   if (reply instanceof ErrorReply) return reply.message === TOO_LARGE_TO_READ;
-  return written.size === 0 && Array.isArray(reply) && asksForParts(reply[0] as Reply | undefined);
+  return written.length === 0 && Array.isArray(reply) && asksForParts(reply[0] as Reply | undefined);
 }
 
 /** Describes a transaction for `route`. */

@@ -6,7 +6,7 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import type { Reply } from '../../commands/reply.ts';
+import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import type { Client } from '../../dispatch/client.ts';
 import type { ClusterDeps } from '../../dispatch/cluster/router.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
@@ -39,6 +39,7 @@ import {
 import { allReachableSupport, type ClusterView } from '../../cluster/cluster-view.ts';
 import { CommitDelay } from '../../repl/lease/commit-delay.ts';
 import { isScript } from '../cluster-plan.ts';
+import { failureText } from '../../commands/errors-cluster.ts';
 
 /** A parcel takes no request that would bring it above this many commands, or bytes of arguments. */
 const MAX_COMMANDS = 256;
@@ -60,6 +61,9 @@ export interface RelayRequest extends Request {
   /** Called once. With `again`, at least one step has run. */
   ended(relayed: Relayed): void;
 }
+
+/** The replies of a step, or one error for all its commands. After `declined` and `unleased` it must take another path. */
+export type RelayedStep = { readonly reply: Reply; readonly written: readonly RowName[] } | 'declined' | 'unleased';
 
 type RelayDeps = RunDeps & { readonly view: ClusterView };
 
@@ -94,14 +98,22 @@ export class CommandRelay implements ParcelReceiver {
     return allReachableSupport(this.runs.view, 'parcels');
   }
 
-  /** Sends the request at the end of the tick, or after the commit delay. */
-  send(lease: LeaseAddress, request: RelayRequest): void {
+  /** Sends a request of one step at the end of the tick, or after the commit delay. */
+  run(lease: LeaseAddress, request: Omit<RelayRequest, 'ended'>): Promise<RelayedStep> {
     if (!this.isDue) this.host.server.env.timers.atTickEnd(this.flush);
     this.isDue = true;
-    this.add(lease, request);
+    const { client, steps, watched, isTransaction, waitsForLocks, rows, deadlineMs } = request;
+    return new Promise((resolve) => {
+      const ended = ({ replies, stop, written }: Relayed): void => {
+        if (stop === 'declined' || stop === 'unleased') resolve(stop);
+        else if (stop === 'done' || stop === 'again') resolve({ reply: replies[0] as Reply, written });
+        else resolve({ reply: new ErrorReply(failureText(stop)), written });
+      };
+      this.add(lease, { client, steps, watched, isTransaction, waitsForLocks, rows, deadlineMs, ended });
+    });
   }
 
-  /** Like `send`, for a caller that calls `flush` in this tick. */
+  /** The caller must call `flush` in this tick. */
   add(lease: LeaseAddress, request: RelayRequest): void {
     this.delay.arrived(request.client, commandsIn(request.steps));
     const open = this.filling.findLast((each) => each.lease.home === lease.home && each.lease.holder === lease.holder);
