@@ -15,7 +15,7 @@ import { isWrite } from '../commands/command.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { ClusterDeps } from '../dispatch/cluster/router.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
-import { isFlush, plan, Planned, planOf } from './cluster-plan.ts';
+import { plan, Planned, planOf } from './cluster-plan.ts';
 import type { LineScheduler } from './pipeline/line-scheduler.ts';
 import { type AnyPath, FLUSH_MARKER, LOCAL, route, type Route, type Shortcut, type Write } from './route.ts';
 import type { SeveralRows } from './several-rows.ts';
@@ -56,7 +56,7 @@ export async function explain(deps: ExplainDeps, client: Client, command: AnyCom
 function fixedRouteOf(runner: ExplainedRunner, command: AnyCommand): Route<AnyPath> | undefined {
   if (!isWrite(command)) return undefined;
   if (runner.router.isAlone) return LOCAL;
-  return isFlush(command) ? FLUSH_MARKER : undefined;
+  return command.name === 'flushall' || command.name === 'flushdb' ? FLUSH_MARKER : undefined;
 }
 
 /** Returns the shortcuts that the write would try, alone and in a pipeline, if it were not sent through KV.EXPLAIN. */

@@ -1,7 +1,7 @@
 /** Classifies a command by the keys that it uses, from its entry in the command table and its arguments. */
 
 import type { Args } from '../commands/args.ts';
-import { type CommandRow, isWrite } from '../commands/command.ts';
+import type { CommandRow } from '../commands/command.ts';
 import { keyIndexes } from '../commands/table.ts';
 
 /**
@@ -60,12 +60,6 @@ export function mayMeetOtherRows({ meetsOtherRows }: Pick<CommandRow, 'meetsOthe
 /** Whether the command works on whole databases, like KEYS or FLUSHDB. */
 export function isOnDatabases(command: CommandRow): boolean {
   return shapeOf(command).otherwise === plan.KEYSPACE;
-}
-
-/** Whether the command empties whole databases by a flush marker. */
-export function isFlush(command: CommandRow): boolean {
-  const { categories, needsUnsharedRows } = command;
-  return isOnDatabases(command) && isWrite(command) && categories.includes('keyspace') && needsUnsharedRows !== true;
 }
 
 function shapeOf(command: CommandRow): Shape {

@@ -29,7 +29,7 @@ import type { AnyCommand, Client } from '../dispatch/client.ts';
 import { showsUses } from '../dispatch/eviction-control.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import type { ClusterDeps, Router } from '../dispatch/cluster/router.ts';
-import { isFlush, isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
+import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import type { ClusterLevels } from '../dispatch/cluster/cluster-levels.ts';
 import { atMajority, FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, planExec } from './exec-plan.ts';
@@ -306,7 +306,7 @@ export class ClusterRouter implements Router {
   private errorIfBeyond(client: Client, command: AnyCommand): string | undefined {
     if (!isOnDatabases(command) || !isWrite(command) || command.needsUnsharedRows === true) return undefined;
     if (client.cluster.named === undefined || this.levels.beyondOf(client)(ANY_ROW) === undefined) return undefined;
-    return isFlush(command) ? FLUSH_AT_MAJORITY : atMajority(command.name);
+    return command.categories.includes('keyspace') ? FLUSH_AT_MAJORITY : atMajority(command.name);
   }
 
   // --- EXEC --------------------------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import type { View } from '../keyspace/rows/view.ts';
-import { Args } from '../commands/args.ts';
+import type { Args } from '../commands/args.ts';
 import { isWrite } from '../commands/command.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';

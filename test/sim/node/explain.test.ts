@@ -74,6 +74,7 @@ void test('KV.EXPLAIN names the shortcuts of a write, and a pipeline takes the f
     assert.equal(lines.counts.chainedBatches, chains);
     assert.ok(lines.counts.batchedCommands >= 2);
     assert.equal(ROUTE.exec(String(await stage.ask(at, 'KV.EXPLAIN', 'FLUSHALL')))?.[1], 'flush-marker');
+    assert.match(String(await stage.ask(at, 'KV.EXPLAIN', 'KV.DELPREFIX', 'START', 'old:')), /\$route nil/);
   }
 });
 
