@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { times } from '../../bench/patterns/pattern.ts';
 import { LeaseLoad } from './lease-load.ts';
-import { sendPipeline } from './pipeline-schedules.ts';
+import { repliesTo } from './round-trips.ts';
 import { scenario } from './scenario.ts';
 import { must } from '../../../src/util/assert.ts';
 
@@ -11,13 +11,8 @@ const HOLDER = 1;
 
 /** Sends the commands to a node that relays, and checks that the lease has outlasted them. */
 async function relayed(load: LeaseLoad, ...commands: (string | string[])[]): Promise<string[]> {
-  const { stage } = load;
-  const replies = sendPipeline(
-    stage,
-    0,
-    commands.map((each) => (typeof each === 'string' ? each.split(' ') : each)),
-  );
-  await stage.until(() => replies.length === commands.length, 'all are answered', 1);
+  const words = commands.map((each) => (typeof each === 'string' ? each.split(' ') : each));
+  const replies = await repliesTo(load.stage, 0, words);
   assert.equal(await load.info(HOLDER, 'journals'), 1);
   return replies;
 }
