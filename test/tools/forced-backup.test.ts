@@ -17,7 +17,8 @@ void test('a restore of a backup that lacks damaged keys keeps the rest, and exi
   await ask(server.port, ['MSET', ...pairs.flat()], ['KV.BACKUP', 'FLUSH']);
   const path = join(server.directory, String(readdirSync(server.directory).find((name) => name.endsWith('.sst'))));
   const bytes = readFileSync(path);
-  writeFileSync(path, bytes.with(bytes.indexOf('value 500.'), 0));
+  // The server may be reading the file, so it must not be truncated meanwhile.
+  writeFileSync(path, bytes.with(bytes.indexOf('value 500.'), 0), { flag: 'r+' });
   await succeeds('backup', '--server', server.address, '--force', backups);
   await fails(/left out[^]*lacks the damaged keys/, 'restore', backups, '--dir', directory);
   const restored = await startKvorum({ directory });
