@@ -27,11 +27,14 @@ function plain(reply: Reply): unknown {
   return reply instanceof Uint8Array ? latin1(reply) : reply;
 }
 
-function start(): { runner: CommandRunner; call: Call; move: (key: string) => Promise<void> } {
+function start(): { runner: CommandRunner; call: Call; move: (...keys: string[]) => Promise<void> } {
   const runner = new CommandRunner(timeSeries.commands);
-  const move = async (key: string): Promise<void> => {
-    const payload = (await runner.reply('DUMP', key)) as Uint8Array;
-    assert.equal(plain(await runner.reply('RESTORE', key, 0, payload, 'REPLACE')), 'OK');
+  // A rule outlasts RESTORE only if all its keys are restored.
+  const move = async (...keys: string[]): Promise<void> => {
+    const payloads = new Map<string, Uint8Array>();
+    for (const key of keys) payloads.set(key, (await runner.reply('DUMP', key)) as Uint8Array);
+    for (const [key, payload] of payloads)
+      assert.equal(plain(await runner.reply('RESTORE', key, 0, payload, 'REPLACE')), 'OK');
   };
   return { runner, move, call: async (...words) => plain(await runner.reply(...words)) };
 }
@@ -47,7 +50,13 @@ for (let seed = 1; seed <= (RUNS_LONG_TESTS ? 20 : 2); seed++) {
         if (random.chance(0.2)) runner.store.chill();
         await series.write();
         if (random.chance(0.2)) runner.store.chill();
-        if (random.chance(0.03)) await move(random.pick(['s', 's:by']));
+        if (random.chance(0.03))
+          await move(
+            ...random.pick([
+              ['s', 's:by'],
+              ['s:by', 's'],
+            ]),
+          );
         await series.check();
       }
       assert.equal(((await call('TS.INFO', 's')) as Record<string, number>)['totalSamples'], series.points.length);
@@ -107,7 +116,7 @@ for (const axis of AXES) {
     }
     const points = Array.from({ length: 200 }, (_, i): [number, number] => [3 * i + 2, Math.sin(i)]);
     for (const [time, value] of points) {
-      if (time % 10 === 2) await move('s');
+      if (time % 10 === 2) await move('s', ...aggregators);
       await call('TS.ADD', 's', axis.word(time), value);
     }
     for (const aggregator of aggregators) {
@@ -136,8 +145,10 @@ void test('the encoding of RedisTimeSeries is read, and a damaged one is refused
     plain(await runner.reply('RESTORE', 's', 0, payloadOf(7, body, 9), 'REPLACE'));
   for (const key of ['s', 'd']) await call('TS.CREATE', key);
   await call('TS.CREATERULE', 's', 'd', 'AGGREGATION', 'min', 1);
+  const destination = (await runner.reply('DUMP', 'd')) as Uint8Array;
   for (const body of [handMade(7), handMade(8), handMade(9), handMade(9, 1)]) {
     assert.equal(await restore(body), 'OK');
+    await runner.reply('RESTORE', 'd', 0, destination, 'REPLACE');
     await call('TS.ADD', 's', 40, 8);
     assert.equal(String(await call('TS.RANGE', 's', '-', '+')), '10,2,20,3,30,3,40,8');
     assert.equal(String(await call('TS.GET', 'd', 'LATEST')), '0,4');
@@ -174,7 +185,7 @@ void test('a bucket may start long before 0, and end after the highest timestamp
   await call('TS.CREATERULE', 's', 'd', 'AGGREGATION', 'sum', String(HIGHEST), 10);
   for (const time of [1, 9, HIGHEST, 10, 5]) {
     await call('TS.ADD', 's', String(time), 1);
-    await move('s');
+    await move('s', 'd');
   }
   assert.equal(String(await call('TS.RANGE', 'd', '-', '+', 'LATEST')), '0,3,10,2');
 });
@@ -185,7 +196,7 @@ void test('LATEST of countnan is 0 in a bucket without NaN, also after DUMP and 
   await call('TS.CREATERULE', 's', 'd', 'AGGREGATION', 'countnan', 10);
   assert.deepEqual(await call('TS.GET', 'd', 'LATEST'), []);
   await call('TS.ADD', 's', 12, 1);
-  await move('s');
+  await move('s', 'd');
   assert.equal(String(await call('TS.GET', 'd', 'LATEST')), '10,0');
   await call('TS.ADD', 's', 22, 'nan');
   assert.equal(String(await call('TS.RANGE', 'd', '-', '+', 'LATEST')), '20,1');
