@@ -2,6 +2,7 @@
  * Every case of `cases/` against a real redis-server and against Kvorum, in RESP2 and in RESP3. With
  * KVORUM_COMPAT_SELF=1 the subject is a second redis-server: what differs then is a fault of the case.
  * With KVORUM_TEST_NODES=3 it is a cluster of three nodes, and with KVORUM_LEASED_NODES=3 one under a lease.
+ * With KVORUM_EMULATING_NODES=3 the nodes run with `emulate-standalone`.
  */
 
 import assert from 'node:assert/strict';
@@ -16,11 +17,13 @@ import { LeasedReset, needsRegisters } from './harness/leased-reset.ts';
 
 const SELF = process.env['KVORUM_COMPAT_SELF'] === '1';
 const LEASED_NODES = process.env['KVORUM_LEASED_NODES'];
-const NODES = Number(LEASED_NODES ?? process.env['KVORUM_TEST_NODES'] ?? 1);
+const EMULATING_NODES = process.env['KVORUM_EMULATING_NODES'];
+const NODES = Number(LEASED_NODES ?? EMULATING_NODES ?? process.env['KVORUM_TEST_NODES'] ?? 1);
 
 function runsNow(entry: Case, protocol: 2 | 3): boolean {
   if (NODES > 1 && entry.apart !== undefined) return false;
   if (LEASED_NODES !== undefined && needsRegisters(entry)) return false;
+  if (EMULATING_NODES !== undefined && (entry.oracle === 'cluster' || entry.needsOneNode)) return false;
   return entry.protocols.includes(protocol) && !(SELF && (entry.from !== undefined || entry.oracle === 'cluster'));
 }
 
@@ -29,7 +32,7 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
   let reset: Reset;
 
   before(async () => {
-    servers = await startServers(SELF ? 'self' : NODES);
+    servers = await startServers(SELF ? 'self' : NODES, EMULATING_NODES !== undefined);
     reset = LEASED_NODES === undefined ? new Reset(servers.ports) : new LeasedReset(servers.ports);
   });
 

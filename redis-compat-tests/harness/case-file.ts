@@ -15,7 +15,8 @@
  * lines `a:…` and `b:…` of a text); `has a b` (both texts have such lines); `ignore`; `differs REASON` (differs by
  * design: counted, and it must differ).
  *
- * `# apart REASON`, which may follow one of these, says that in a cluster the reply may differ by design.
+ * `# apart REASON`, which may follow one of these, says that in a cluster the reply may differ by design. `# of-node` says that it
+ * describes one node, unless the cluster runs with `emulate-standalone`.
  *
  * `# as NAME` keeps the reply: `$NAME` in a later word of its own is the same server's reply, `$other.NAME` the other
  * server's, `$NAME.2` its third item. `$now+N`, `$now-N` (seconds) and `$nowms+N` are the clock, read once a case.
@@ -26,6 +27,7 @@
  *     %from URL or section     the case is newer than redis-server 7.0: only Kvorum runs it, against its `=>` lines
  *     %oracle cluster          the redis-server to compare with runs in cluster mode
  *     %together                about what a node has of its own (clients, MONITOR): in a cluster on connections to one node
+ *     %one-node REASON         like `%together`, for what `emulate-standalone` does not hide either: not run with that
  *     %everywhere              in a cluster what connection b says, and every CONFIG SET, is said to all nodes, and the pushes
  *                              of b are those of all of them, in any order
  *     %apart REASON            about what is not served in a cluster: not run there, and its replies are counted apart
@@ -78,6 +80,7 @@ export interface Step {
   readonly keepAs: string | undefined;
   /** Why in a cluster the reply may differ. */
   readonly apart: string | undefined;
+  readonly isOfNode: boolean;
   /** Written expectation, in the notation of `show` (see tree.ts). */
   expected: string | undefined;
 }
@@ -95,6 +98,7 @@ export interface Case {
   oracle: 'single' | 'cluster';
   /** In a cluster all connections go to one node. */
   together: boolean;
+  needsOneNode: boolean;
   /** In a cluster connection b and CONFIG SET speak to every node. */
   everywhere: boolean;
   /** Why it is not run in a cluster. */
@@ -242,6 +246,7 @@ function startCase(file: string, line: number, title: string): Case {
     needs: [],
     oracle: 'single',
     together: false,
+    needsOneNode: false,
     everywhere: false,
     apart: undefined,
   };
@@ -260,6 +265,8 @@ function addLine(current: Case, line: string, number: number): void {
     current.needs = line.slice(7).trim().split(/ +/);
   } else if (line === '%together') {
     current.together = true;
+  } else if (line.startsWith('%one-node ')) {
+    current.together = current.needsOneNode = true;
   } else if (line === '%everywhere') {
     current.everywhere = true;
   } else if (line.startsWith('%apart ')) {
@@ -308,7 +315,7 @@ function parseStep(source: string, line: number): Step {
   const cut = words.findIndex((word) => !word.quoted && word.bytes.toString() === '#');
   const note = cut < 0 ? [] : words.slice(cut + 1).map((word) => word.bytes.toString());
   if (cut >= 0) words = words.slice(0, cut);
-  const { comparison: noted, keepAs, replies, closes, apart } = parseNote(note);
+  const { comparison: noted, keepAs, replies, closes, apart, isOfNode } = parseNote(note);
   const tolerance = TIME_TOLERANCE[words[0]?.bytes.toString().toUpperCase() ?? ''];
   const comparison: Comparison = noted ?? (tolerance === undefined ? { how: 'exact' } : { how: 'about', tolerance });
   return {
@@ -322,6 +329,7 @@ function parseStep(source: string, line: number): Step {
     closes,
     keepAs,
     apart,
+    isOfNode,
     expected: undefined,
   };
 }
@@ -350,12 +358,14 @@ function parseNote(note: readonly string[]): {
   replies: number;
   closes: boolean;
   apart: string | undefined;
+  isOfNode: boolean;
 } {
   let comparison: Comparison | undefined;
   let keepAs: string | undefined;
   let replies = 1;
   let closes = false;
   let apart: string | undefined;
+  let isOfNode = false;
   for (let i = 0; i < note.length; i++) {
     const word = note[i] as string;
     if (word === 'as') keepAs = note[++i];
@@ -365,6 +375,8 @@ function parseNote(note: readonly string[]): {
     else if (word === 'lines' || word === 'has') {
       comparison = { how: word, names: note.slice(i + 1) };
       break;
+    } else if (word === 'of-node') {
+      isOfNode = true;
     } else if (word === 'apart') {
       apart = note.slice(i + 1).join(' ');
       break;
@@ -375,5 +387,5 @@ function parseNote(note: readonly string[]): {
     } else if (isPlainComparison(word)) comparison = { how: word };
     else throw new CaseSyntaxError(`no such note: ${word}`);
   }
-  return { comparison, keepAs, replies, closes, apart };
+  return { comparison, keepAs, replies, closes, apart, isOfNode };
 }

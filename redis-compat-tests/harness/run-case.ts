@@ -104,6 +104,8 @@ export interface Ports {
   readonly cluster: number;
   /** Kvorum: one node, or the nodes of a cluster. */
   readonly subjects: readonly number[];
+  /** The cluster runs with `emulate-standalone`, so it gets no help from `%together` and `%everywhere`. */
+  readonly isOneServer?: boolean;
 }
 
 /** Brings both servers back to what a case may expect: empty, no password, nothing paused. */
@@ -179,8 +181,9 @@ function verdictOf(step: Step, written: boolean, oracle: Tree | undefined, subje
   return same ? 'alike' : 'differs';
 }
 
-function forgiven(step: Step, isCluster: boolean, verdict: Outcome['verdict']): Outcome['verdict'] {
-  return isCluster && step.apart !== undefined && verdict === 'differs' ? 'differs-by-design' : verdict;
+function forgiven(step: Step, { subjects, isOneServer }: Ports, verdict: Outcome['verdict']): Outcome['verdict'] {
+  const mayDiffer = step.apart !== undefined || (step.isOfNode && isOneServer !== true);
+  return subjects.length > 1 && mayDiffer && verdict === 'differs' ? 'differs-by-design' : verdict;
 }
 
 function isCompared(step: Step): boolean {
@@ -198,9 +201,10 @@ export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset:
   const written = entry.from !== undefined;
   const nowMs = Date.now();
   const isCluster = ports.subjects.length > 1;
-  const subjects = entry.together ? ports.subjects.slice(0, 1) : ports.subjects;
+  const { isOneServer = false } = ports;
+  const subjects = entry.together && !isOneServer ? ports.subjects.slice(0, 1) : ports.subjects;
   if (isCluster && entry.apart !== undefined) return entry.steps.filter(isCompared).map(notServed);
-  const subject = new Side(subjects, protocol, reset, entry.everywhere);
+  const subject = new Side(subjects, protocol, reset, entry.everywhere && !isOneServer);
   const oracle = written
     ? undefined
     : new Side([entry.oracle === 'cluster' ? ports.cluster : ports.oracle], protocol, reset);
@@ -211,7 +215,7 @@ export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset:
       const isMixed = isCluster && entry.everywhere && step.kind === 'push';
       const compared: Step = isMixed ? { ...step, comparison: { how: 'unordered' } } : step;
       const verdictOn = (replies: [oracle: Tree | undefined, subject: Tree]): Outcome['verdict'] =>
-        forgiven(step, isCluster, verdictOf(compared, written, ...replies));
+        forgiven(step, ports, verdictOf(compared, written, ...replies));
       // A push may still be on its way from another node, or wait for the expiry of a key.
       if (step.kind === 'push')
         await comesTrue(

@@ -18,7 +18,7 @@ export interface Servers {
  * Starts both oracles and the subject: `self`: a third redis-server, to check the cases; a number: a cluster of so many
  * nodes, which the connections of the cases are spread over.
  */
-export async function startServers(kind: 'self' | number): Promise<Servers> {
+export async function startServers(kind: 'self' | number, isOneServer = false): Promise<Servers> {
   const started: { stop(): Promise<unknown> }[] = [];
   const stop = async (): Promise<void> => {
     await Promise.all(started.map((server) => server.stop()));
@@ -40,11 +40,12 @@ export async function startServers(kind: 'self' | number): Promise<Servers> {
       started.push(subject);
       subjects = [subject.port];
     } else {
+      if (isOneServer) flags.push('--emulate-standalone', 'yes');
       const nodes = await startCluster({ environment: OVERWRITTEN_LOANS, nodes: kind, flags });
       started.push(nodes);
       subjects = nodes.nodes.map((node) => node.port);
     }
-    return { ports: { oracle: oracle.port, cluster: cluster.port, subjects }, stop };
+    return { ports: { oracle: oracle.port, cluster: cluster.port, subjects, isOneServer }, stop };
   } catch (error) {
     await stop();
     throw error;

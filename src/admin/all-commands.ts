@@ -42,6 +42,7 @@ import { sortedSetCommands } from '../commands/sorted-sets/sorted-set.ts';
 import { streamCommands } from '../commands/streams/stream.ts';
 import { stringCommands } from '../commands/strings/string.ts';
 import { refusingLinkedKeys } from '../commands/linked-refusals.ts';
+import { acrossMachines } from './every-machine.ts';
 
 /** The commands that modules add. */
 export interface ModuleCommands {
@@ -55,7 +56,7 @@ export function allCommands(
 ): readonly AnyCommand[] {
   const { shard } = server.machine;
   const about = (rows: readonly ServerCommand[]): readonly AnyCommand[] =>
-    commandsOf(server, shard === undefined ? rows : acrossShards(rows, shard));
+    commandsOf(server, acrossMachines(shard === undefined ? rows : acrossShards(rows, shard)));
   const rows: readonly AnyCommand[] = [
     ...stringCommands,
     ...hashCommands,

@@ -4,7 +4,6 @@
  * Invariant: `server.clients` holds exactly the admitted clients whose connection is not closed.
  */
 
-import { MAX_SHARDS } from '../config/shard-options.ts';
 import type { AclUser } from '../dispatch/acl/acl-user.ts';
 import { DEFAULT_USER } from '../dispatch/acl/acl-users.ts';
 import { Client } from '../dispatch/client.ts';
@@ -37,10 +36,11 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
   return client;
 }
 
-/** Ids are unique on a machine, so that CLIENT KILL or REDIRECT never takes a client of one shard for that of another. */
-function newClientId(server: Server): number {
-  const { shard } = server.machine;
-  return shard === undefined ? server.nextClientId() : server.nextClientId() * MAX_SHARDS + shard.index;
+function newClientId({ clientIds, cluster, config, env, machine }: Server): number {
+  const isOfCluster = cluster?.topology !== undefined && config.get('emulate-standalone');
+  return isOfCluster
+    ? clientIds.ofCluster(cluster.self, env.clock.wallMs())
+    : clientIds.ofMachine(machine.shard?.index);
 }
 
 /**

@@ -13,6 +13,7 @@ import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { ADMIN, container, plainRow } from './server-row.ts';
+import { oneServerFor } from '../dispatch/emulation.ts';
 
 function get(_view: View, args: Args, { server }: ServerContext): Reply {
   const patterns = Array.from({ length: args.count - 2 }, (_, i) => args.utf8(i + 2));
@@ -28,19 +29,33 @@ function isPassword(option: string): boolean {
   return option.toLowerCase() === 'requirepass';
 }
 
-async function set(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
+async function set(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+  const { server } = context;
   if (args.count % 2 !== 0) throw new CommandError(SYNTAX_ERROR);
   const pairs: [string, string][] = [];
   for (let i = 2; i < args.count; i += 2) pairs.push([args.utf8(i), textOfBytes(args.at(i + 1))]);
   if (server.users.find(DEFAULT_USER)?.hasOwnPassword === true && pairs.some(([name]) => isPassword(name))) {
     throw new CommandError(OWN_PASSWORD);
   }
-  await setDirectives(server, pairs);
+  await setDirectives(context, pairs);
   return OK;
 }
 
-/** Sets directives on the whole machine, which may have several shards. Rejects with a `CommandError`. */
-export async function setDirectives({ machine, config, env }: Server, settings: readonly Setting[]): Promise<void> {
+/** Sets directives on the whole machine, and under `emulate-standalone` shares them. Rejects with a `CommandError`. */
+export async function setDirectives({ client, server }: ServerContext, settings: readonly Setting[]): Promise<void> {
+  const cluster = oneServerFor(client, server);
+  const names = settings.map(([name]) => name);
+  const before = cluster === undefined ? [] : server.config.matching(names);
+  await setAtMachine(server, settings);
+  try {
+    await cluster?.shareSettings(names);
+  } catch (thrown) {
+    await setAtMachine(server, before);
+    throw thrown;
+  }
+}
+
+async function setAtMachine({ machine, config, env }: Server, settings: readonly Setting[]): Promise<void> {
   if (machine.shard !== undefined) {
     const refusal = await machine.shard.setConfig(settings);
     if (refusal !== undefined) throw new CommandError(refusal);

@@ -12,20 +12,27 @@ import type { Dispatcher } from '../dispatch/dispatch.ts';
 import type { MachineShard, ShardReply } from '../dispatch/machine.ts';
 import { isStandIn, standInFor } from '../dispatch/no-connection.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { must } from '../util/assert.ts';
-import { asksForShard } from './info.ts';
+import { asksFor } from './info.ts';
 import { sumInfo } from './info-sums.ts';
 import { isReadyCheck } from './sentinel.ts';
-import type { ServerCommand } from './server-command.ts';
+import type { ServerCommand, ServerContext } from './server-command.ts';
 
 interface Rule {
   /** Whether the command waits for a shard however long that takes, as an order must. */
   readonly waits: boolean;
+  /** What the others run instead of the client's command. */
+  readonly words?: readonly Uint8Array[];
   isLocal?(client: Client, args: Args): boolean;
-  combine(own: Reply, others: readonly ShardReply[], shard: MachineShard): Reply;
+  combine(own: Reply, others: readonly ShardReply[], args: Args): Reply;
 }
 
-const ALL_SUCCEED: Rule = {
+/** By the command's full name. */
+export type Rules = Readonly<Record<string, Rule>>;
+
+/** Returns undefined if the client's commands cover no other node. */
+type OthersOf = (context: ServerContext) => Pick<MachineShard, 'runOnOthers'> | undefined;
+
+export const ALL_SUCCEED: Rule = {
   waits: true,
   combine(own, others) {
     const failed = others.find((reply) => reply.kind === 'error');
@@ -34,7 +41,7 @@ const ALL_SUCCEED: Rule = {
 };
 
 /** The old form of CLIENT KILL replies with OK or an error instead of a number. */
-const COUNTED: Rule = {
+export const COUNTED: Rule = {
   waits: false,
   combine(own, others) {
     if (typeof own !== 'number') return others.some(({ kind }) => kind === 'done') ? OK : own;
@@ -42,22 +49,22 @@ const COUNTED: Rule = {
   },
 };
 
-function joining(join: (texts: readonly string[], shard: MachineShard) => string): Rule {
+export function joining(join: (texts: readonly string[], args: Args) => string): Rule {
   return {
     waits: false,
-    combine(own, others, shard) {
+    combine(own, others, args) {
       if (!(own instanceof VerbatimReply)) return own;
       const texts = others.flatMap((reply) => (reply.kind === 'text' ? [reply.text] : []));
-      return new VerbatimReply(own.format, join([own.text, ...texts], shard));
+      return new VerbatimReply(own.format, join([own.text, ...texts], args));
     },
   };
 }
 
-const RULES: Readonly<Record<string, Rule>> = {
+const rulesOf = ({ supervisorId }: MachineShard): Rules => ({
   info: {
-    ...joining((texts, { supervisorId }) => sumInfo(texts, supervisorId)),
+    ...joining((texts) => sumInfo(texts, supervisorId)),
     // Each new connection of ioredis sends an INFO, and needs no totals.
-    isLocal: (client, args) => asksForShard(args) || isReadyCheck(client),
+    isLocal: (client, args) => asksFor(args, 'shard') || isReadyCheck(client),
   },
   'client|list': joining((texts) => texts.join('')),
   'client|kill': COUNTED,
@@ -68,40 +75,48 @@ const RULES: Readonly<Record<string, Rule>> = {
   save: ALL_SUCCEED,
   bgsave: ALL_SUCCEED,
   bgrewriteaof: ALL_SUCCEED,
-};
+});
 
 /** Returns the rows with which a shard replaces these. */
-export function acrossShards(rows: readonly ServerCommand[], shard: MachineShard, prefix = ''): ServerCommand[] {
+export function acrossShards(rows: readonly ServerCommand[], shard: MachineShard): ServerCommand[] {
+  return across(rows, rulesOf(shard), ({ client }) =>
+    isStandIn(client) || client.connection.portKind.isShard ? undefined : shard,
+  );
+}
+
+export function across(rows: readonly ServerCommand[], rules: Rules, othersOf: OthersOf, prefix = ''): ServerCommand[] {
   return rows.map((row) => {
     const { name, run, subcommands } = row;
-    if (subcommands !== undefined) return { ...row, subcommands: acrossShards(subcommands, shard, `${name}|`) };
-    const rule = RULES[prefix + name];
-    return rule === undefined || run === undefined ? row : { ...row, run: runEverywhere(run, rule, shard) };
+    if (subcommands !== undefined) return { ...row, subcommands: across(subcommands, rules, othersOf, `${name}|`) };
+    const rule = rules[prefix + name];
+    return rule === undefined || run === undefined ? row : { ...row, run: runEverywhere(run, rule, othersOf) };
   });
 }
 
 type Handler = NonNullable<ServerCommand['run']>;
 
-function runEverywhere(run: Handler, rule: Rule, shard: MachineShard): Handler {
+function runEverywhere(run: Handler, rule: Rule, othersOf: OthersOf): Handler {
   return (view, args, context) => {
-    const { client } = context;
-    if (isStandIn(client) || client.connection.portKind.isShard || rule.isLocal?.(client, args) === true) {
-      return run(view, args, context);
-    }
+    const nodes = othersOf(context);
+    if (nodes === undefined || rule.isLocal?.(context.client, args) === true) return run(view, args, context);
     const words = Array.from({ length: args.count }, (_, i) => Uint8Array.from(args.at(i)));
-    const replies = [orError(() => run(view, args, context)), shard.runOnOthers(words, rule.waits)] as const;
-    return Promise.all(replies).then(([own, others]) => rule.combine(own, others, shard));
+    const replies = [
+      orError(() => run(view, args, context)),
+      nodes.runOnOthers(rule.words ?? words, rule.waits),
+    ] as const;
+    return Promise.all(replies).then(([own, others]) => rule.combine(own, others, Args.ofList(words)));
   };
 }
 
-/** Runs a command that a client has sent to another shard, which has checked the client's permissions. */
+/** Runs a command that a client has sent to another shard or machine, which has checked the client's permissions. */
 export async function runForShard(
   server: Server,
   { table }: Dispatcher,
   words: readonly Uint8Array[],
 ): Promise<ShardReply> {
   const args = Args.ofList(words);
-  const run = must(table.resolve(args)?.run, 'every shard has the same commands');
+  const run = table.resolve(args)?.run;
+  if (run === undefined) return { kind: 'error', text: 'ERR another node does not know the command' };
   const { context } = standInFor(server, { isResp3: false, database: 0 });
   const reply = await orError(() => run(server.keyspace.newView(), args, context));
   if (reply instanceof ErrorReply) return { kind: 'error', text: reply.message };

@@ -103,9 +103,9 @@ function wanted(args: Args, sections = SECTIONS): ReadonlySet<string> {
   return names;
 }
 
-/** Whether the section `shard` is named. INFO then describes the node that replies, at whichever port it is asked. */
-export function asksForShard(args: Args): boolean {
-  return wanted(args).has('shard');
+/** Whether INFO shows the section. With `shard`, it describes the node that replies, at whichever port it is asked. */
+export function asksFor(args: Args, section: string): boolean {
+  return wanted(args).has(section);
 }
 
 /** The reply of INFO to these arguments. */

@@ -15,6 +15,7 @@ import { container, plainRow, type PlainRow, wrongSubcommand } from './server-ro
 import type { Server } from '../dispatch/server-state.ts';
 import { usage } from '../commands/syntax-words.ts';
 import type { Peers } from '../cluster/peers.ts';
+import { isEmulatedFor } from '../dispatch/emulation.ts';
 
 function textBytes(name: string): Uint8Array {
   return Buffer.from(name, 'latin1');
@@ -38,7 +39,7 @@ function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
 }
 
 function unsubscribeFrom(kind: TopicKind, word: string): ServerCommand['run'] {
-  return (_view: View, args: Args, { client, server }: ServerContext): Reply => {
+  return (_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> => {
     const names =
       args.count > 1
         ? Array.from({ length: args.count - 1 }, (_, i) => latin1(args.at(i + 1)))
@@ -50,13 +51,17 @@ function unsubscribeFrom(kind: TopicKind, word: string): ServerCommand['run'] {
     client.noteFeeds();
     // Even without arguments and subscriptions there is one reply.
     if (replies.length === 0) return new PushReply([word, null, client.subscriptions?.countWith(kind) ?? 0]);
-    return new Replies(replies);
+    const { followers } = server.pubsub;
+    const reply = new Replies(replies);
+    return followers?.isCounted === true ? (followers.announce()?.then(() => reply) ?? reply) : reply;
   };
 }
 
 function publishTo(kind: TopicKind): NonNullable<ServerCommand['run']> {
-  return (_view: View, args: Args, { server }: ServerContext): Reply =>
-    server.pubsub.publish(kind, args.at(1), args.at(2));
+  return (_view: View, args: Args, { client, server: { pubsub, config } }: ServerContext): Reply => {
+    const here = pubsub.publish(kind, args.at(1), args.at(2));
+    return isEmulatedFor(client, config) ? here + (pubsub.routes?.reach(kind, args.at(1)) ?? 0) : here;
+  };
 }
 
 /** How subscribers of other nodes are found. Clients at a shard port ask every node themselves, and add up; a script cannot wait for others. */

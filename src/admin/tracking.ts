@@ -10,24 +10,28 @@ import { INT64_MIN } from '../commands/number.ts';
 import { MapReply, OK, type Reply, SetReply } from '../commands/reply.ts';
 import { integerOf, syntaxError } from './server-row.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { Tracking } from '../dispatch/pubsub/tracking.ts';
+import { type RemoteRedirect, Tracking } from '../dispatch/pubsub/tracking.ts';
+import { oneServerFor } from '../dispatch/emulation.ts';
+import { isOfMachine } from '../dispatch/client-ids.ts';
 
 const OTHER_BROADCAST =
   "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.";
 const OTHER_OPTION =
   "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.";
+const NO_SUCH_CLIENT = 'ERR The client ID you want redirect to does not exist';
 const NOT_CACHING =
   'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled';
 
 /** The options of CLIENT TRACKING. */
 interface TrackingWords {
+  readonly mode: string;
   readonly tracking: Tracking;
   readonly prefixes: readonly string[];
 }
 
 /** Parses the options from argument 3 on. Throws `CommandError`. */
-function trackingWords(args: Args, server: Server): TrackingWords {
-  const tracking = new Tracking();
+function trackingWords(args: Args, mayExist: (id: number) => boolean, remote?: RemoteRedirect): TrackingWords {
+  const tracking = new Tracking(remote);
   const prefixes: string[] = [];
   for (let i = 3; i < args.count; i++) {
     const name = args.upper(i);
@@ -37,7 +41,7 @@ function trackingWords(args: Args, server: Server): TrackingWords {
         throw new CommandError('ERR A client can only redirect to a single other client');
       }
       const id = integerOf(args, ++i, NOT_AN_INTEGER, INT64_MIN);
-      if (!server.clients.has(id)) throw new CommandError('ERR The client ID you want redirect to does not exist');
+      if (!mayExist(id)) throw new CommandError(NO_SUCH_CLIENT);
       tracking.redirect = id;
     } else if (name === 'BCAST') tracking.isBroadcast = true;
     else if (name === 'OPTIN') tracking.isOptIn = true;
@@ -46,12 +50,31 @@ function trackingWords(args: Args, server: Server): TrackingWords {
     else if (name === 'PREFIX' && hasNext) prefixes.push(latin1(args.at(++i)));
     else throw syntaxError();
   }
-  return { tracking, prefixes };
+  return { mode: args.upper(2), tracking, prefixes };
 }
 
-export function setTracking(_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> {
-  const { tracking, prefixes } = trackingWords(args, server);
-  const mode = args.upper(2);
+export function setTracking(_view: View, args: Args, context: ServerContext): Reply | Promise<Reply> {
+  const { client, server } = context;
+  const cluster = oneServerFor(client, server);
+  const words = trackingWords(args, (id) => server.clients.has(id) || (cluster !== undefined && !isOfMachine(id)));
+  const { redirect } = words.tracking;
+  if (cluster === undefined || redirect === 0 || server.clients.has(redirect)) return switchTracking(words, context);
+  const kept = args.copy();
+  return cluster.findRedirect(redirect).then((remote) => {
+    if (remote === undefined) throw new CommandError(NO_SUCH_CLIENT);
+    return client.connection.isOpen
+      ? switchTracking(
+          trackingWords(kept, () => true, remote),
+          context,
+        )
+      : OK;
+  });
+}
+
+function switchTracking(
+  { mode, tracking, prefixes }: TrackingWords,
+  { client, server }: ServerContext,
+): Reply | Promise<Reply> {
   if (mode === 'OFF') {
     server.tracking.end(client);
     return OK;
@@ -158,6 +181,7 @@ function flagsOf(tracking: Tracking, server: Server): string[] {
   if (tracking.isOptOut) flags.push('optout');
   if (tracking.isOptOut && tracking.isNamed) flags.push('caching-no');
   if (tracking.isNoLoop) flags.push('noloop');
-  if (tracking.redirect !== 0 && !server.clients.has(tracking.redirect)) flags.push('broken_redirect');
+  const isGone = tracking.remote === undefined ? !server.clients.has(tracking.redirect) : tracking.isBroken;
+  if (tracking.redirect !== 0 && isGone) flags.push('broken_redirect');
   return flags;
 }

@@ -226,7 +226,7 @@ export const clusterOptions = {
   'emulate-standalone': yesNo({
     initial: false,
     change: 'live',
-    summary: 'make the client port act as one Redis: its errors, health checks and keyspace events',
+    summary: 'make the client port act as one Redis: its errors, health checks, clients, settings and keyspace events',
   }),
   'cluster-direct-changes': yesNo({
     initial: true,

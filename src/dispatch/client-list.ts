@@ -80,7 +80,7 @@ export function clientLine(server: ListingServer, client: Client, running?: Args
     ['id', client.id],
     ['addr', client.connection.peer],
     ['laddr', client.connection.local],
-    ['fd', client.id],
+    ['fd', client.id % 2 ** 31],
     ['name', client.name],
     ['age', Math.max(0, ageSeconds)],
     ['idle', counters.idleSeconds],

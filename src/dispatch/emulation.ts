@@ -1,8 +1,11 @@
-/** What a client sees under `emulate-standalone`: only errors from which clients of a single Redis recover. */
+/** What a client sees under `emulate-standalone`: one server, and only errors from which clients of a single Redis recover. */
 
 import { ErrorReply } from '../commands/reply.ts';
 import type { Config } from '../config/config.ts';
 import type { Client } from './client.ts';
+import { hook } from '../util/hooks.ts';
+import type { ShardReply } from './machine.ts';
+import type { RemoteRedirect } from './pubsub/tracking.ts';
 
 /** A connection of this name sees the cluster as it is. Kvorum's own tools take it. */
 export const TOOL_NAME = 'kvorum';
@@ -18,6 +21,27 @@ const IS_UNAVAILABLE = /^(?:CLUSTERDOWN |NOQUORUM \D)/;
 export function isEmulatedFor({ connection, name }: Client, config: Config): boolean {
   const isAtClientPort = connection.hangUp !== undefined && !connection.portKind.isShard;
   return config.get('emulate-standalone') && isAtClientPort && name !== TOOL_NAME;
+}
+
+/** What reaches the clients and settings of the other members (features/one-server/). */
+export interface OneServer {
+  /** Runs a command at the reachable members of other machines. One that does not answer counts as an error. */
+  runOnOthers(words: readonly Uint8Array[]): Promise<ShardReply[]>;
+  /** Gives all members this node's values of those directives that applications change. Rejects without a majority. */
+  shareSettings(names: readonly string[]): Promise<void>;
+  /** Puts the client into MONITOR, once the reachable members send their lines. */
+  monitor(client: Client): Promise<void>;
+  findRedirect(id: number): Promise<RemoteRedirect | undefined>;
+}
+
+export const ONE_SERVER = hook<OneServer>('one server', 'cluster');
+
+/** Returns undefined if the client's commands concern only its own machine. */
+export function oneServerFor(
+  client: Client,
+  server: { readonly config: Config; readonly oneServer: OneServer | undefined },
+): OneServer | undefined {
+  return isEmulatedFor(client, server.config) ? server.oneServer : undefined;
 }
 
 /** Returns undefined if the connection must be closed instead, which is how Redis leaves a write's outcome open. */

@@ -16,6 +16,7 @@ import type { SyncedCopies } from './cluster/synced-copies.ts';
 import type { EvictionControl, UseCounter } from './eviction-control.ts';
 import type { LinkControl } from './link-control.ts';
 import type { TransferControl } from './transfer-control.ts';
+import { ONE_SERVER, type OneServer } from './emulation.ts';
 
 export interface ShutdownRequest {
   /** Does not wait for clients. */
@@ -82,6 +83,7 @@ function useAll(hooks: Hooks) {
     repair: hooks.use(REPAIR_CONTROL),
     restore: hooks.use(NODE_RESTORE),
     syncedCopies: hooks.use(SYNCED_COPIES),
+    oneServer: hooks.use(ONE_SERVER),
     transfer: hooks.use(TRANSFER_CONTROL),
     links: hooks.use(LINK_CONTROL),
     modules: hooks.use(MODULE_SERVICES),
@@ -128,6 +130,10 @@ export class NodeServices {
   /** Runs commands on replicated rows. */
   get rows(): SharedRows | undefined {
     return this.hooked.rows.provider;
+  }
+
+  get oneServer(): OneServer | undefined {
+    return this.hooked.oneServer.provider;
   }
 
   get repair(): RepairControl | undefined {

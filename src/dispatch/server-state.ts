@@ -44,6 +44,7 @@ import { SharedValues } from './shared/shared-values.ts';
 import { commandNames } from './command-names.ts';
 import { ServerStats } from './observe/server-stats.ts';
 import { announceExpiries, announceEviction } from './vanished-keys.ts';
+import { ClientIds } from './client-ids.ts';
 
 export class Server extends NodeServices {
   readonly env: Env;
@@ -110,7 +111,7 @@ export class Server extends NodeServices {
   /** True between SHUTDOWN and the end. */
   isClosing = false;
   private readonly ownLedger = new Ledger();
-  private lastClientId = 0;
+  readonly clientIds = new ClientIds();
 
   constructor(options: {
     env: Env;
@@ -184,10 +185,6 @@ export class Server extends NodeServices {
   /** Reports that this node has evicted the row with this physical key. */
   evicted(head: Uint8Array): void {
     announceEviction(this, head);
-  }
-
-  nextClientId(): number {
-    return ++this.lastClientId;
   }
 
   /** CONFIG RESETSTAT. */

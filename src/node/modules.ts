@@ -51,6 +51,7 @@ import { syncsModule } from '../wiring/syncs.ts';
 import { sharedValuesModule } from '../wiring/shared-values/module.ts';
 import { topologyModule } from '../wiring/topology/module.ts';
 import { transferModule } from '../migration/module.ts';
+import { oneServerModule } from '../features/one-server/module.ts';
 
 export const MODULES: readonly Module[] = [
   historyModule,
@@ -94,6 +95,7 @@ export const MODULES: readonly Module[] = [
   clusterFacadeModule,
   blockingModule,
   sharedValuesModule,
+  oneServerModule,
   restoreModule,
   clusterEvictionModule,
   evictionModule,

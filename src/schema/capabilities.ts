@@ -94,6 +94,8 @@ const FIRST_RELEASE = {
   hedging: 'c29f7863',
   /** Answers RELAY and RELAYED, and lets a connection move to another carrier: cluster/bus-detours.ts. */
   detours: 'next',
+  /** Lets other members list, watch and control its clients: features/one-server/. */
+  'one-server': 'next',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
   corrections: 'next',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */

@@ -12,6 +12,7 @@ import { PubSubFollowers } from '../dispatch/pubsub/pubsub-followers.ts';
 import { INTEREST_FOLLOW, INTEREST } from '../dispatch/pubsub/pubsub-interest.ts';
 import { PubSubRoutes } from '../dispatch/pubsub/pubsub-routes.ts';
 import { SURVEY_NAMES, SURVEY_COUNTS, serveSurveys } from '../dispatch/pubsub/pubsub-survey.ts';
+import type { Job } from '../util/jobs.ts';
 
 /** A follower that is silent for this long has noticed its own pause, or the silence of a neighbour. */
 const INTEREST_TIMEOUT_MS = 2 * DELAYED_MS;
@@ -19,7 +20,7 @@ const INTEREST_TIMEOUT_MS = 2 * DELAYED_MS;
 export const pubsubModule = defineClusterModule({
   name: 'pubsub',
   methods: [PUBLISH, INTEREST_FOLLOW, INTEREST, SURVEY_NAMES, SURVEY_COUNTS],
-  create({ env, server, hooks, peers, bus, keeper }) {
+  create({ env, config, server, hooks, peers, bus, keeper }) {
     const { pubsub } = server;
     const { topics } = pubsub;
     const othersIn = (topology: Topology | undefined): NodeName[] =>
@@ -29,7 +30,8 @@ export const pubsubModule = defineClusterModule({
     const routes = new PubSubRoutes({
       members: () => members,
       mayFollow: (member) => bus.isHealthy(member) && bus.capabilitiesOf(member)?.has('pubsub-interest') === true,
-      ask: (member, serial) => peers.ask(member, INTEREST_FOLLOW, serial, patiently()),
+      ask: (member, serial, wantsCounts) =>
+        peers.ask(member, INTEREST_FOLLOW, { serial, wantsCounts: wantsCounts || undefined }, patiently()),
       publish: (member, payload) => peers.tell(member, PUBLISH, payload),
       pauses: () => bus.pauses,
       nowMs: () => monotonicMs(env.clock),
@@ -46,7 +48,19 @@ export const pubsubModule = defineClusterModule({
     hooks.provide(PUBSUB_ROUTES, routes);
     hooks.provide(PUBSUB_FOLLOWERS, followers);
     topics.onChange.listen((kind, name, isAdded) => followers.changed(kind, name, isAdded));
-    bus.onHealth((name) => routes.forget(name));
+    topics.onCount.listen((kind, name, subscribers) => followers.counted(kind, name, subscribers));
+    bus.onHealth((name) => {
+      routes.forget(name);
+      routes.keepCounting();
+    });
+    let counting: Job | undefined;
+    config.follow('emulate-standalone', (isOn) => {
+      routes.setCounting(isOn);
+      if (isOn)
+        counting ??= env.jobs.every({ name: 'subscriber-counts', intervalMs: INTEREST_TIMEOUT_MS }, () =>
+          routes.keepCounting(),
+        );
+    });
     keeper.onTopology((next) => {
       const before = members;
       members = othersIn(next);
@@ -56,9 +70,10 @@ export const pubsubModule = defineClusterModule({
         routes.forget(member);
         followers.forget(member);
       }
+      routes.keepCounting();
     });
-    peers.serve(INTEREST_FOLLOW, (serial, { from }) => {
-      followers.add(from, serial);
+    peers.serve(INTEREST_FOLLOW, ({ serial, wantsCounts = false }, { from }) => {
+      followers.add(from, serial, wantsCounts);
       return null;
     });
     peers.serve(INTEREST, (changes, { from }) => routes.take(from, changes));

@@ -59,6 +59,11 @@ export const SUITES: Readonly<Record<string, Suite>> = {
         name: 'redis-compat-tests/compat.test under a lease',
         lane: 'alone',
       },
+      {
+        ...testStep('redis-compat-tests/compat.test', { KVORUM_EMULATING_NODES: '3' }),
+        name: 'redis-compat-tests/compat.test as one server',
+        lane: 'alone',
+      },
       onThreeNodes('test/search/aggregate.test', 'KVORUM_AGGREGATE_NODES'),
       onThreeNodes('test/search/commands.test', 'KVORUM_SEARCH_NODES'),
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),

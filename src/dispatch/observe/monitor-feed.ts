@@ -9,6 +9,8 @@ import { hiddenWords } from './hidden-words.ts';
 import { SimpleString } from '../../commands/reply.ts';
 
 export class MonitorFeed {
+  /** Sends a line to each other member that has a client in MONITOR for the whole cluster. */
+  readonly members = new Map<string, (line: string) => void>();
   private readonly watchers = new Set<Client>();
   private readonly server: { readonly renamed: RenamedCommands | undefined };
 
@@ -18,7 +20,7 @@ export class MonitorFeed {
 
   /** Checked before each command, so that nothing is done if no client is in MONITOR. */
   get active(): boolean {
-    return this.watchers.size > 0;
+    return this.watchers.size + this.members.size > 0;
   }
 
   add(client: Client): void {
@@ -35,7 +37,9 @@ export class MonitorFeed {
 
   /** Sends the line to every watcher. `timeUs` since 1970. */
   show(client: MonitoredClient, args: Args, timeUs: number): void {
-    const line = new SimpleString(monitorLine(client, args, timeUs, this.server.renamed));
+    const text = monitorLine(client, args, timeUs, this.server.renamed);
+    for (const send of this.members.values()) send(text);
+    const line = new SimpleString(text);
     for (const watcher of this.watchers) watcher.connection.push(line);
   }
 }

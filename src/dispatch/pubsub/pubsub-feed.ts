@@ -9,7 +9,7 @@
  * A message is delivered at most once, as in Redis: a subscriber that is unreachable, or is closed because it reads
  * too slowly, misses it. Messages from one node arrive at each other node in the order in which they were published;
  * there is no order between messages of different nodes. As in Redis Cluster, PUBLISH returns the number of
- * subscribers at its own node.
+ * subscribers at its own node, except under `emulate-standalone` (subscriber-counts.ts).
  *
  * The notice, big-endian: u8 kind (0 channel, 2 shard channel) | u32 length of the channel | channel | message
  */
@@ -80,13 +80,13 @@ export class PubSubFeed {
     return this.deliver(kind, channel, message);
   }
 
-  /** The number of subscribers at this node that `publish` would reach. Throws `CommandError` as it does. */
+  /** The reply to a script's PUBLISH, which is sent only later. Throws `CommandError` as `publish` does. */
   reach(kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {
     this.checkLength(channel, message);
     const { topics } = this;
     let told = topics.subscribersOf(kind, channel)?.size ?? 0;
     if (kind !== topicKind.SHARD) topics.eachMatch(channel, (_pattern, subscribers) => (told += subscribers.size));
-    return told;
+    return told + (this.routes?.reach(kind, channel) ?? 0);
   }
 
   private checkLength(channel: Uint8Array, message: Uint8Array): void {

@@ -15,6 +15,7 @@ import type { Timer, Timers } from '../../env/env.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { interestStep, writeChange, writeEverything, type InterestChanges } from './pubsub-interest.ts';
 import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
+import { writeCount } from './subscriber-counts.ts';
 
 /** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
 const MAX_CHANNELS = 65_536;
@@ -22,7 +23,7 @@ export const MAX_PATTERNS = 1_024;
 
 export interface FollowersDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
-  readonly topics: Pick<Topics<Subscriber>, 'count' | 'names'>;
+  readonly topics: Pick<Topics<Subscriber>, 'count' | 'names' | 'subscribersOf'>;
   isHealthy(member: NodeName): boolean;
   /**
    * Connects to the members that this process has not met yet, since they may still follow the previous one. Returns a
@@ -35,6 +36,7 @@ export interface FollowersDeps {
 
 interface Follower {
   readonly serial: number;
+  readonly wantsCounts: boolean;
   /** `open`: it sends every message, and needs no changes. `outdated`: it may have missed a change. */
   state: 'current' | 'open' | 'outdated';
   /** The number of unanswered requests to it. */
@@ -45,7 +47,7 @@ export class PubSubFollowers {
   private readonly deps: FollowersDeps;
   private readonly followers = new Map<NodeName, Follower>();
   /** The changes that have not been sent yet. */
-  private changes: ByteWriter | undefined = undefined;
+  private unsent: { readonly changes: ByteWriter; readonly counts: ByteWriter } | undefined = undefined;
   private readonly unanswered = new Set<Promise<unknown>>();
   private retry: Timer | undefined = undefined;
   private hasAnnounced = false;
@@ -55,16 +57,19 @@ export class PubSubFollowers {
   }
 
   /** Handles a request to follow, and sends the whole interest. */
-  add(member: NodeName, serial: number): void {
+  add(member: NodeName, serial: number, wantsCounts: boolean): void {
     const { topics } = this.deps;
     this.flush();
-    const follower: Follower = { serial, state: this.isAbove(1) ? 'open' : 'current', asked: 0 };
+    const follower: Follower = { serial, wantsCounts, state: this.isAbove(1) ? 'open' : 'current', asked: 0 };
     this.followers.set(member, follower);
     const writer = new ByteWriter();
     if (follower.state === 'open') writeEverything(writer);
     else {
       for (const kind of Object.values(topicKind)) {
-        for (const name of topics.names(kind)) writeChange(writer, kind, name, true);
+        for (const name of topics.names(kind)) {
+          writeChange(writer, kind, name, true);
+          if (wantsCounts) writeCount(writer, kind, name, topics.subscribersOf(kind, name)?.size ?? 0);
+        }
       }
     }
     this.send(member, follower, writer.written());
@@ -77,9 +82,22 @@ export class PubSubFollowers {
 
   /** Called when a topic gets its first subscriber at this node, or loses its last. */
   changed(kind: TopicKind, name: Uint8Array, isAdded: boolean): void {
-    if (this.followers.size === 0) return;
-    if (this.changes === undefined) this.deps.timers.atTickEnd(() => this.flush());
-    writeChange((this.changes ??= new ByteWriter()), kind, name, isAdded);
+    if (this.followers.size > 0) writeChange(this.toSend().changes, kind, name, isAdded);
+  }
+
+  counted(kind: TopicKind, name: Uint8Array, subscribers: number): void {
+    if (this.isCounted) writeCount(this.toSend().counts, kind, name, subscribers);
+  }
+
+  /** Whether the PUBLISH of some follower counts this node's subscribers. */
+  get isCounted(): boolean {
+    for (const { wantsCounts } of this.followers.values()) if (wantsCounts) return true;
+    return false;
+  }
+
+  private toSend(): NonNullable<PubSubFollowers['unsent']> {
+    if (this.unsent === undefined) this.deps.timers.atTickEnd(() => this.flush());
+    return (this.unsent ??= { changes: new ByteWriter(), counts: new ByteWriter() });
   }
 
   /** Resolves when the followers know all subscriptions so far. Returns undefined if they do already. */
@@ -104,16 +122,18 @@ export class PubSubFollowers {
   }
 
   private flush(): void {
-    const { changes } = this;
-    if (changes === undefined) return;
-    this.changes = undefined;
+    if (this.unsent === undefined) return;
+    const { changes, counts } = this.unsent;
+    this.unsent = undefined;
     const isOpen = this.isAbove(1);
     if (isOpen) writeEverything(changes.clear());
+    const withCounts = counts.raw(changes.written()).written();
     for (const [member, follower] of this.followers) {
       if (follower.state === 'open' && !this.isAbove(1 / 2)) this.outdate(follower);
       if (follower.state !== 'current') continue;
       if (isOpen) follower.state = 'open';
-      this.send(member, follower, changes.written());
+      const bytes = follower.wantsCounts ? withCounts : changes.written();
+      if (bytes.length > 0) this.send(member, follower, bytes);
     }
   }
 

@@ -3,7 +3,7 @@
  * known by a hash, so a collision only costs an unnecessary message. The bus method INTEREST carries it, big-endian:
  *
  * ```
- * publisher → subscriber's node   u8 0 (follow) | u32 serial
+ * publisher → subscriber's node   u8 0 (follow) | u32 serial | u8 1          the last byte, if any, asks for subscriber-counts.ts too
  * subscriber's node → publisher   u8 1 (changes) | u32 serial | changes      the first one lists the whole interest
  *                                 u8 2 (cancel) | u32 serial                 the publisher's copy is out of date
  * change                          u8 1: added, 0: removed | u8 kind of topic | u32 hash of a channel, or a pattern
@@ -21,6 +21,7 @@ import { bytesOf, latin1 } from '../../util/bytes.ts';
 import { type TopicKind, topicKind } from './pubsub-topics.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
+import { COUNT_CHANGE, SubscriberCounts } from './subscriber-counts.ts';
 
 export const interestStep = { CHANGES: 1, CANCEL: 2 } as const;
 
@@ -38,7 +39,7 @@ export const INTEREST_FOLLOW = method({
   needs: 'pubsub-interest',
   route: "publisher's node → members",
   purpose: "follow a node's subscriptions",
-  request: wire.u32,
+  request: wire.struct({ serial: wire.u32, wantsCounts: wire.optional(wire.flag) }),
   answer: wire.nothing,
 });
 
@@ -76,6 +77,7 @@ export function hashOf(kind: TopicKind, channel: Uint8Array): number {
 
 /** A publisher's copy of another node's interest. It counts the topics behind each entry, since several may share one. */
 export class Interest {
+  readonly subscribers = new SubscriberCounts();
   private readonly hashes = new Map<number, number>();
   private readonly patterns = new Map<string, number>();
   private wantsEverything = false;
@@ -85,7 +87,10 @@ export class Interest {
     while (reader.left > 0) {
       const step = reader.u8() === 1 ? 1 : -1;
       const kind = reader.u8();
-      if (kind === EVERYTHING) this.wantsEverything = true;
+      if (kind === EVERYTHING) {
+        this.wantsEverything = true;
+        this.subscribers.clear();
+      } else if (kind === COUNT_CHANGE) this.subscribers.apply(reader);
       else if (kind === topicKind.PATTERN) count(this.patterns, latin1(reader.block()), step);
       else if (kind === topicKind.CHANNEL || kind === topicKind.SHARD) count(this.hashes, reader.u32(), step);
       else throw new DamagedError('unknown kind of topic in a change of subscriptions');

@@ -2,7 +2,7 @@
  * The publisher's side of pub/sub in a cluster: it sends a message only to the nodes that have a subscriber for it.
  * With its first message, this node starts to *follow* the other members. Each sends its interest
  * (pubsub-interest.ts), and from then on reports a new subscription before it confirms it to the client
- * (pubsub-followers.ts).
+ * (pubsub-followers.ts). A node that counts the subscribers of all members follows them always.
  *
  * Invariants:
  * - A message is withheld from a member only if this node's copy of that member's interest excludes it. So a member of
@@ -16,6 +16,7 @@ import { ByteReader } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import { hashOf, Interest, interestStep, type InterestChanges } from './pubsub-interest.ts';
 import type { TopicKind } from './pubsub-topics.ts';
+import type { SubscriberCounts } from './subscriber-counts.ts';
 
 /** Messages wait for a member's interest up to this size. Beyond it they are sent, wanted or not. */
 const MAX_HELD_BYTES = 1024 * 1024;
@@ -36,7 +37,7 @@ export interface RoutesDeps {
   /** Whether the member is healthy, and its release answers INTEREST. */
   mayFollow(member: NodeName): boolean;
   /** Sends INTEREST_FOLLOW, and resolves when it has been answered or has failed. */
-  ask(member: NodeName, serial: number): Promise<unknown>;
+  ask(member: NodeName, serial: number, wantsCounts: boolean): Promise<unknown>;
   publish(member: NodeName, payload: Uint8Array): void;
   /** How often this process has been paused. */
   pauses(): number;
@@ -57,6 +58,9 @@ interface Route {
 export class PubSubRoutes {
   private readonly deps: RoutesDeps;
   private readonly routes = new Map<NodeName, Route>();
+  /** They outlast a dropped copy until the next one arrives, since outdated counts are better than none. */
+  private readonly counts = new Map<NodeName, SubscriberCounts>();
+  private isCounting = false;
   private pauses = 0;
   private publishedMs = 0;
 
@@ -68,9 +72,7 @@ export class PubSubRoutes {
   send(publication: Publication): void {
     const { deps, routes } = this;
     const { kind, channel, payload } = publication;
-    const pauses = deps.pauses();
-    if (pauses !== this.pauses) for (const member of routes.keys()) this.forget(member);
-    this.pauses = pauses;
+    this.noticePause();
     this.publishedMs = deps.nowMs();
     const hash = hashOf(kind, channel);
     for (const member of deps.members()) {
@@ -78,6 +80,37 @@ export class PubSubRoutes {
       if (route !== undefined && route.interest === undefined) this.hold(member, route, publication);
       else if (route?.interest?.wants(kind, channel, hash) !== false) deps.publish(member, payload);
     }
+  }
+
+  setCounting(isOn: boolean): void {
+    if (isOn === this.isCounting) return;
+    this.isCounting = isOn;
+    this.counts.clear();
+    for (const member of this.routes.keys()) this.forget(member);
+    this.keepCounting();
+  }
+
+  /** Follows the members whose counts are missing or outdated, and drops the counts of those that are gone. */
+  keepCounting(): void {
+    if (!this.isCounting) return;
+    const { deps, routes, counts } = this;
+    this.noticePause();
+    const members = new Set(deps.members().filter((member) => deps.mayFollow(member)));
+    for (const member of counts.keys()) if (!members.has(member)) counts.delete(member);
+    for (const member of members) if (!routes.has(member)) this.follow(member);
+  }
+
+  /** The number of subscribers at other members that a message reaches; 0 unless this node is counting. */
+  reach(kind: TopicKind, channel: Uint8Array): number {
+    let sum = 0;
+    for (const counts of this.counts.values()) sum += counts.of(kind, channel);
+    return sum;
+  }
+
+  private noticePause(): void {
+    const pauses = this.deps.pauses();
+    if (pauses !== this.pauses) for (const member of this.routes.keys()) this.forget(member);
+    this.pauses = pauses;
   }
 
   /** Drops the copy of a member's interest, and sends the messages that were waiting for it. */
@@ -91,11 +124,14 @@ export class PubSubRoutes {
   take(member: NodeName, { step, serial, changes }: InterestChanges): boolean {
     const route = this.routes.get(member);
     if (route?.serial !== serial) return false;
-    if (step !== interestStep.CHANGES || this.deps.nowMs() - this.publishedMs > UNUSED_MS) {
+    const isUnused = !this.isCounting && this.deps.nowMs() - this.publishedMs > UNUSED_MS;
+    if (step !== interestStep.CHANGES || isUnused) {
       this.forget(member);
+      this.keepCounting();
       return false;
     }
     (route.interest ??= new Interest()).apply(new ByteReader(changes));
+    if (this.isCounting) this.counts.set(member, route.interest.subscribers);
     this.release(member, route);
     return true;
   }
@@ -106,7 +142,7 @@ export class PubSubRoutes {
     const route: Route = { serial: deps.newSerial(), interest: undefined, held: [], heldBytes: 0 };
     routes.set(member, route);
     // The member sends its interest before it answers.
-    void deps.ask(member, route.serial).then(() => {
+    void deps.ask(member, route.serial, this.isCounting).then(() => {
       if (routes.get(member) === route && route.interest === undefined) this.forget(member);
     });
     return route;

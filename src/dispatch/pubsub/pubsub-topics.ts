@@ -50,6 +50,8 @@ interface Topic<S> {
 export class Topics<S extends Subscriber> {
   /** Called when a topic has got its first subscriber, or lost its last. */
   readonly onChange = new Emitter<[kind: TopicKind, name: Uint8Array, isAdded: boolean]>();
+  /** Called when a topic has got or lost any subscriber. */
+  readonly onCount = new Emitter<[kind: TopicKind, name: Uint8Array, subscribers: number]>();
   private readonly kinds: readonly Map<string, Topic<S>>[] = [new Map(), new Map(), new Map()];
 
   /** Number of topics of this kind. */
@@ -69,6 +71,7 @@ export class Topics<S extends Subscriber> {
       this.onChange.emit(kind, topic.name, true);
     }
     topic.subscribers.add(subscriber);
+    this.onCount.emit(kind, topic.name, topic.subscribers.size);
     return true;
   }
 
@@ -78,6 +81,7 @@ export class Topics<S extends Subscriber> {
     if (subscriptions?.of(kind).delete(name) !== true) return false;
     const topic = this.of(kind).get(name) as Topic<S>;
     topic.subscribers.delete(subscriber);
+    this.onCount.emit(kind, topic.name, topic.subscribers.size);
     if (topic.subscribers.size === 0) {
       this.of(kind).delete(name);
       this.onChange.emit(kind, topic.name, false);

@@ -24,8 +24,8 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
-import type { Tracking } from './tracking.ts';
-import { PushReply, type Reply } from '../../commands/reply.ts';
+import type { InvalidKeys, Tracking } from './tracking.ts';
+import { PushReply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
 
@@ -201,7 +201,7 @@ export class TrackingFeed {
     for (const client of this.clients) this.tell(client, null, by);
   }
 
-  private tell(client: Client, keys: Reply, by: Client | undefined): void {
+  private tell(client: Client, keys: InvalidKeys, by: Client | undefined): void {
     this.send(client, keys, client === by);
   }
 
@@ -228,24 +228,25 @@ export class TrackingFeed {
   }
 
   /** `isOwn`: the change is the client's own, whose reply comes first. */
-  private send(client: Client, keys: Reply, isOwn = false): void {
+  private send(client: Client, keys: InvalidKeys, isOwn = false): void {
     const { tracking } = client;
     if (tracking === undefined) return;
-    let target = client;
-    if (tracking.redirect !== 0) {
-      const other = this.all.get(tracking.redirect);
-      // After QUIT the socket may still be open, but nothing more is sent on it.
-      if (other === undefined || !other.connection.isOpen) {
-        tracking.isBroken = true;
-        if (client.protocol === 3) client.connection.push(new PushReply([BROKEN, tracking.redirect]));
-        return;
-      }
-      target = other;
+    if (tracking.remote !== undefined) {
+      void tracking.remote(keys).then((isDelivered) => {
+        if (isDelivered) tracking.isBroken = false;
+        else if (client.tracking === tracking) reportBroken(client, tracking);
+      });
+      return;
     }
+    const target = tracking.redirect === 0 ? client : this.all.get(tracking.redirect);
+    // After QUIT the socket may still be open, but nothing more is sent on it.
+    if (target === undefined || (tracking.redirect !== 0 && !target.connection.isOpen)) reportBroken(client, tracking);
+    else if (target !== client || target.protocol === 3) this.deliver(target, keys, isOwn);
+  }
+
+  deliver(target: Client, keys: InvalidKeys, isOwn = false): void {
     if (target.protocol === 3) this.push(target, new PushReply([INVALIDATE, keys]), isOwn);
-    else if (target !== client && target.subscriptions !== undefined) {
-      this.push(target, new PushReply([MESSAGE, CHANNEL, keys]), isOwn);
-    }
+    else if (target.subscriptions !== undefined) this.push(target, new PushReply([MESSAGE, CHANNEL, keys]), isOwn);
   }
 
   /** In a cluster a read is in progress for some time: what comes meanwhile may be about what it is going to show. */
@@ -281,4 +282,9 @@ export class TrackingFeed {
       this.changed(Buffer.from(key, 'latin1'), undefined);
     }
   }
+}
+
+function reportBroken({ protocol, connection }: Client, tracking: Tracking): void {
+  tracking.isBroken = true;
+  if (protocol === 3) connection.push(new PushReply([BROKEN, tracking.redirect]));
 }

@@ -22,10 +22,10 @@ function get(_view: View, args: Args, { server, client }: ServerContext): Reply 
   return client.protocol === 3 ? new MapReply(pairs) : pairs;
 }
 
-async function set(_view: View, args: Args, { server }: ServerContext): Promise<Reply> {
+async function set(_view: View, args: Args, context: ServerContext): Promise<Reply> {
   const directive = DIRECTIVES.find(([name]) => name === args.upper(2))?.[1];
   if (directive === undefined) throw new CommandError(`Invalid option: ${args.text(2)} is not supported`);
-  await setDirectives(server, [[directive, args.utf8(3)]]);
+  await setDirectives(context, [[directive, args.utf8(3)]]);
   return OK;
 }
 

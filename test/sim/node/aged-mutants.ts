@@ -11,7 +11,7 @@ export const AGED_COUNTERS: readonly Patch[] = [
   startAt('repl/register/register-attempt.js', 'this.lastSequence =', '2 ** 32 - 30'),
   startAt('repl/register/read-core.js', 'this.lastId =', '2 ** 32 - 5'),
   startAt('cluster/swim-core.js', 'this.lastProbe =', '2 ** 32 - 100'),
-  startAt('dispatch/server-state.js', 'this.lastClientId =', '2 ** 32 - 20'),
+  startAt('dispatch/client-ids.js', 'this.count =', '2 ** 32 - 20'),
   {
     file: 'search/index/segments/segment-set.js',
     find: 'this.nextSerial = 1;',
