@@ -104,6 +104,31 @@ HSETEX h FIELDS 1 f v EX 3600
 HGETEX h FIELDS 1 f EX 7200
 HEXPIRE h 100 NX XX FIELDS 1 f
 HPEXPIRE h 100 FIELDS 2 a
+XREADGROUP GROUP g first STREAMS s >
+XREADGROUP GROUP g waiter BLOCK 20 STREAMS s >
+XINFO CONSUMERS s g
+MULTI
+HSET h b 1 a 2 b 3
+HSETNX h c 1
+HINCRBY h a 0
+HINCRBYFLOAT h a 0.5
+HDEL h none a a b
+HDEL h c
+SET h 1
+SET h 2 KEEPTTL
+EXEC
+MSET h 3 i 4 i 5
+GETSET h 4
+INCR h
+APPEND h 0
+SUNIONSTORE h t
+SUNIONSTORE h t
+ZRANGESTORE h y 0 -1
+SORT t ALPHA STORE h
+BITOP NOT h i
+COPY t h REPLACE
+RENAME i h
+SINTERSTORE h none
 `;
 
 export function fixedCommands(): string[][] {
@@ -212,9 +237,9 @@ function drawStream(random: SeededRandom): string[][] {
   const count = ['COUNT', String(1 + random.below(4))];
   const start = random.pick(['0', '0', '$', id()]);
   const read = someOf(random, 0.2, [['ENTRIESREAD', String(random.below(30))]]);
-  // Redis 7.0, which Kvorum follows here, creates a consumer only when it gets an entry. So they all exist beforehand.
+  // The other consumers are created by their first command.
   const consumers = (name: string): string[][] =>
-    CONSUMERS.map((each) => ['XGROUP', 'CREATECONSUMER', key, name, each]);
+    CONSUMERS.slice(0, 1).map((each) => ['XGROUP', 'CREATECONSUMER', key, name, each]);
   const add = (): string[] => {
     const trim = random.next() < 0.1 ? ['MAXLEN', String(random.below(12)), ...policy] : [];
     return ['XADD', key, 'NOMKSTREAM', ...producer, ...trim, '*', 'f', String(random.below(4))];

@@ -59,9 +59,9 @@ export async function transcriptOf(
   try {
     await first.send('FLUSHALL');
     if (protocol === 3) for (const connection of connections) await connection.send('HELLO', '3');
-    if (ports.length === 1) await first.send('CONFIG', 'SET', 'notify-keyspace-events', 'EA');
+    if (ports.length === 1) await first.send('CONFIG', 'SET', 'notify-keyspace-events', 'ETAoc');
     await listener.send('HELLO', '3');
-    listener.write(Buffer.from('PSUBSCRIBE __keyevent*\r\n'));
+    listener.write(Buffer.from('PSUBSCRIBE __*keyevent*\r\n'));
     await listener.send('PING');
     listener.pushes.length = 0;
     const lines: string[] = [];
@@ -84,11 +84,11 @@ function eventText(push: Tree): string {
   return ` ${channel.slice(channel.indexOf(':') + 1)}(${key})`;
 }
 
-/** Fields of XINFO that describe Redis's memory, hold only a time, or that Kvorum lacks. */
-const IGNORED = / ?"(?:radix-tree-keys|radix-tree-nodes|seen-time|active-time|idle|inactive)"(?: =>)? :-?\d+,?/g;
+/** Fields of XINFO that describe Redis's memory, or hold only a time. */
+const IGNORED = / ?"(?:radix-tree-keys|radix-tree-nodes|seen-time|idle)"(?: =>)? :-?\d+,?/g;
 
-/** Fields of XINFO that Kvorum shows only once the feature has been used, with their values until then. */
-const UNUSED = / ?"nacked-count"(?: =>)? :0,?| "idmp-duration"\D+100\D+100\D+0\D+0\D+0\D+0,?(?= "groups"| "entries")/g;
+/** Of this time, only -1 for a consumer that has never been active can be compared. */
+const INACTIVE = /(?<="inactive"(?: =>)? :)\d+/g;
 
 const HOUR_MS = 3_600_000;
 
@@ -104,7 +104,7 @@ function comparable(words: readonly string[], reply: Tree): string {
   if (name !== 'XINFO') return text;
   return text
     .replaceAll(IGNORED, '')
-    .replaceAll(UNUSED, '')
+    .replaceAll(INACTIVE, 'time')
     .replaceAll(',}', '}')
     .replaceAll(/:\d{13}\b/g, ':time');
 }
@@ -186,7 +186,7 @@ async function compareSeeds(oracle: number, nodes: number, first: number, seeds:
 }
 
 export async function startSubject(nodes: number): Promise<{ ports: number[]; stop(): Promise<unknown> }> {
-  const flags = ['--appendfsync', 'no'];
+  const flags = ['--appendfsync', 'no', '--reported-redis-version', '8.8.0'];
   const started =
     nodes === 1
       ? await startKvorum({ environment: OVERWRITTEN_LOANS, flags })

@@ -31,7 +31,7 @@ function auth(_view: View, args: Args, { client, server }: ServerContext): Reply
   if (args.count > 3) throw new CommandError(SYNTAX_ERROR);
   if (args.count === 2 && isOpenToAll(server)) throw new CommandError(NO_PASSWORD_CONFIGURED);
   const user = args.count === 2 ? DEFAULT_USER : args.utf8(1);
-  authenticate(server, client, user, args.at(args.count - 1));
+  authenticate(server, client, user, args.at(args.count - 1), args.text(0));
   return OK;
 }
 
@@ -72,7 +72,7 @@ function hello(_view: View, args: Args, { client, server }: ServerContext): Repl
     protocol = asked;
   }
   const options = helloOptions(args);
-  if (options.auth !== undefined) authenticate(server, client, options.auth.user, options.auth.password);
+  if (options.auth !== undefined) authenticate(server, client, options.auth.user, options.auth.password, args.text(0));
   if (!client.authenticated) throw new CommandError(HELLO_WITHOUT_AUTH);
   if (options.name !== undefined) client.name = options.name;
   client.protocol = protocol;

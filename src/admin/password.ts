@@ -13,11 +13,17 @@ export function isOpenToAll(server: Server): boolean {
   return standard?.isOn === true && standard.isOpen;
 }
 
-/** Authenticates the client, or throws WRONGPASS. If no password is configured, `default` accepts any. */
-export function authenticate(server: Server, client: Client, name: string, password: Uint8Array): void {
+/** Authenticates the client, or throws WRONGPASS. If no password is configured, `default` accepts any. `command` is for ACL LOG. */
+export function authenticate(
+  server: Server,
+  client: Client,
+  name: string,
+  password: Uint8Array,
+  command: string,
+): void {
   const user = server.users.login(name, password);
   if (user === undefined) {
-    const what = { reason: 'auth', context: 'toplevel', object: 'auth', username: name } as const;
+    const what = { reason: 'auth', context: 'toplevel', object: command, username: name } as const;
     server.aclLog.add(client, server.env.clock.wallMs(), what);
     throw new CommandError(WRONG_PASSWORD);
   }

@@ -7,12 +7,13 @@
  */
 
 import type { StagedElement } from '../keyspace/cells/elements.ts';
+import type { RowType } from '../keyspace/rows/head.ts';
 import { keyText } from '../keyspace/rows/row-key.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { Args } from './args.ts';
 
 /** Classes of events, by their letters in `notify-keyspace-events`. */
-export type EventLetter = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 'x' | 'e' | 't' | 'd' | 'a' | 'm' | 'n';
+export type EventLetter = 'g' | '$' | 'l' | 's' | 'h' | 'z' | 'x' | 'e' | 't' | 'd' | 'a' | 'm' | 'n' | 'o' | 'c';
 
 /** A row that a command has changed. */
 export interface TouchedRow {
@@ -24,15 +25,20 @@ export interface TouchedRow {
   readonly hadDeadline: boolean;
   /** It existed, but was past its deadline. */
   readonly wasExpired: boolean;
-  /** The command has first removed fields that were past their deadline. */
-  readonly hasLostFields: boolean;
+  /** Its type before the command, if it existed. */
+  readonly typeBefore: RowType;
+  /** The keys of the fields that the command has first removed, because they were past their deadline. */
+  readonly lostFields: readonly Uint8Array[];
+  /** The keys of the fields that it has deleted, or whose deadlines it has set or removed. */
+  readonly affectedFields: readonly Uint8Array[];
   /** The elements of a collection that the command has changed; not those that it deleted as a range. */
   readonly changes: readonly StagedElement[];
   /** It deleted a range of elements. */
   readonly hasDropped: boolean;
 }
 
-export type PutEvent = (letter: EventLetter, event: string, touched: TouchedRow) => void;
+/** `fields` returns copies of the names of a hash's fields. It is called only if they are to be published. */
+export type PutEvent = (letter: EventLetter, event: string, touched: TouchedRow, fields?: () => Uint8Array[]) => void;
 
 /** Puts the events of a command that has changed these rows, in the order of their look-ups, at the moment `nowMs`. */
 export type EventRule = (touched: readonly TouchedRow[], args: Args, put: PutEvent, nowMs: number) => void;
@@ -61,13 +67,34 @@ export function stores(letter: EventLetter, event: string): EventRule {
   };
 }
 
+/** Puts the events of a row whose whole value the command has replaced, if it had one. */
+export function putOverwrite(one: TouchedRow, put: PutEvent): void {
+  if (!one.wasLive || !one.row.live) return;
+  put('o', 'overwritten', one);
+  if (one.typeBefore !== one.row.type) put('c', 'type_changed', one);
+}
+
+/** Like `stores`, for a command that replaces whole values. As in Redis, a generic event comes before those of the overwrite. */
+export function overwrites(letter: EventLetter, event: string): EventRule {
+  const own = stores(letter, event);
+  return (touched, args, put, nowMs) => {
+    if (letter === 'g') own(touched, args, put, nowMs);
+    for (const one of touched) putOverwrite(one, put);
+    if (letter !== 'g') own(touched, args, put, nowMs);
+  };
+}
+
 /** One event for the row that is gone, and one for the row that exists now, which argument `toAt` names. */
 export function moves(from: string, to: string, toAt = 2): EventRule {
   return (touched, args, put) => {
     const isTarget = ({ live, head, headLength }: Row): boolean =>
       live && keyText(head, headLength) === args.text(toAt);
     for (const one of touched) if (!one.row.live) put('g', from, one);
-    for (const one of touched) if (isTarget(one.row)) put('g', to, one);
+    for (const one of touched) {
+      if (!isTarget(one.row)) continue;
+      put('g', to, one);
+      putOverwrite(one, put);
+    }
   };
 }
 

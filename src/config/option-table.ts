@@ -128,7 +128,7 @@ function parsePercentiles(given: readonly string[]): readonly number[] {
 }
 
 /** Characters of `notify-keyspace-events` in the order in which Redis shows them. */
-const EVENT_CLASSES = 'Ag$lshzxetdanKEm';
+const EVENT_CLASSES = 'Ag$lshzxetdanocKEmSTIV';
 /** As in Redis 7.0, these together are `A`, which also includes the newer class `a`. */
 const EVENTS_OF_A = 'g$lshzxetd';
 
@@ -146,9 +146,9 @@ function parseEvents(word: string): string {
     .join('');
 }
 
-/** Like Redis, which does not show `n` together with `A`. */
+/** Like Redis, which does not show `n`, `o` and `c` together with `A`. */
 function formatEvents(letters: string): string {
-  return letters.startsWith('A') ? letters.replace('n', '') : letters;
+  return letters.startsWith('A') ? letters.replaceAll(/[noc]/g, '') : letters;
 }
 
 /** The one after them is the system's: SYSTEM_DATABASE of keyspace/rows/row-key.ts. */
@@ -237,7 +237,8 @@ export const options = {
   }),
   'reported-redis-version': text({
     initial: REDIS_VERSION,
-    summary: 'version of Redis that INFO and HELLO report; some libraries use JSON and search only from 8.0.0 on',
+    summary:
+      'version of Redis that INFO and HELLO report, and whose fields XINFO and ACL LOG have; some libraries use JSON and search only from 8.0.0 on',
     check(word) {
       if (!/^\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(word)) throw new OptionError('argument must be a version such as 8.4.0');
     },

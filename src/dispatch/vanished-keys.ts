@@ -19,8 +19,8 @@ export function announceExpiries(server: KeyAudience): void {
     server.notify.expiredRow(server.keyspace, head);
     vanished(server, head);
   });
-  server.keyspace.onExpiredFields.listen((head, isGone) => {
-    server.notify.expiredFields(server.keyspace, head, isGone);
+  server.keyspace.onExpiredFields.listen((head, fields, isGone) => {
+    server.notify.expiredFields(server.keyspace, head, fields, isGone);
     if (server.tracking.isActive) server.tracking.changed(keyOfHead(head), undefined);
   });
 }

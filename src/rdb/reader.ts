@@ -102,9 +102,9 @@ export class RdbReader {
   }
 
   /** ms since 1970, at least 0. */
-  ms(): number {
+  ms(least = 0): number {
     const value = Number(this.view.getBigInt64(this.skip(8), true));
-    return Math.min(Math.max(value, 0), Number.MAX_SAFE_INTEGER);
+    return Math.min(Math.max(value, least), Number.MAX_SAFE_INTEGER);
   }
 
   /** Seconds since 1970 in 32 bits, as ms. */

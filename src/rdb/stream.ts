@@ -63,6 +63,8 @@ export interface PendingImage {
 export interface ConsumerImage {
   readonly name: Uint8Array;
   readonly seenMs: number;
+  /** It is -1 for a consumer that has never had an entry. */
+  readonly activeMs: number;
   readonly pending: readonly PendingImage[];
 }
 
@@ -200,8 +202,7 @@ function writeGroup(out: RdbWriter, group: GroupImage, form: number): void {
   out.length(consumers.length);
   for (const consumer of consumers) {
     out.string(consumer.name).ms(consumer.seenMs);
-    // When it was last active is not stored here.
-    if (form >= streamForm.ACTIVE) out.ms(consumer.seenMs);
+    if (form >= streamForm.ACTIVE) out.ms(consumer.activeMs);
     writeIds(out, consumer.pending);
   }
   if (form >= streamForm.RELEASED) writeIds(out, nacked);
@@ -213,7 +214,11 @@ function withNackedAssigned(group: GroupImage): GroupImage {
   const nameless = group.consumers.find(({ name }) => name.length === 0);
   const pending = group.nacked.concat(nameless?.pending ?? []);
   const others = group.consumers.filter((consumer) => consumer !== nameless);
-  return { ...group, consumers: [{ name: EMPTY, seenMs: nameless?.seenMs ?? 0, pending }, ...others], nacked: [] };
+  return {
+    ...group,
+    consumers: [{ name: EMPTY, seenMs: 0, activeMs: 0, ...nameless, pending }, ...others],
+    nacked: [],
+  };
 }
 
 function writeIds(out: RdbWriter, pending: readonly PendingImage[]): void {
@@ -395,8 +400,8 @@ function readConsumer(
 ): ConsumerImage {
   const name = from.string();
   const seenMs = from.ms();
-  if (hasActiveTime) from.ms();
-  return { name, seenMs, pending: readPending(from, known) };
+  const activeMs = hasActiveTime ? from.ms(-1) : seenMs;
+  return { name, seenMs, activeMs, pending: readPending(from, known) };
 }
 
 function readPending(from: RdbReader, known: ReadonlyMap<string, PendingImage>): PendingImage[] {

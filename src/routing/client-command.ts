@@ -61,6 +61,7 @@ import { type CommandWrite, type Route, route, type RouteView } from './route.ts
 import type { MemberId } from '../cluster/member.ts';
 import type { WriteTask } from '../repl/eventual/write-run.ts';
 import type { ScriptTraits } from '../dispatch/scripts/script-traits.ts';
+import type { ClusterView } from '../cluster/cluster-view.ts';
 
 /** How many times a replica that is behind retries a read of a large collection before it goes to the coordinator. */
 const MAX_TRIES = 3;
@@ -78,6 +79,7 @@ export interface RunDeps {
   readonly lines: Lines;
   readonly traits: ScriptTraits;
   readonly routeView: RouteView;
+  readonly view: ClusterView;
   readonly transfers: TransferDeps;
   readonly server: { readonly observer: Pick<CommandObserver, 'after'>; readonly waits: RequestWaits };
   /** Counts the writes of this node's clients that are not answered yet. */

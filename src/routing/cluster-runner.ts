@@ -232,9 +232,9 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   }
 
   /** Answers EVALUATE. Throws `DamagedError`. */
-  evaluate(payload: Uint8Array): Promise<Uint8Array> {
+  evaluate(payload: Uint8Array, readsFields: boolean): Promise<Uint8Array> {
     const { server, host, coordinator, lines } = this;
-    return evaluate({ server, table: host.table, coordinator, runner: lines.runner }, payload);
+    return evaluate({ server, table: host.table, coordinator, runner: lines.runner, readsFields }, payload);
   }
 
   // --- for commands ------------------------------------------------------------------------------------------------

@@ -96,6 +96,8 @@ const FIRST_RELEASE = {
   detours: 'next',
   /** Lets other members list, watch and control its clients: features/one-server/. */
   'one-server': 'next',
+  /** Reads the keyspace events of overwrites, and those with fields: routing/pipeline/batch-events.ts. */
+  'field-events': 'next',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
   corrections: 'next',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */

@@ -67,7 +67,9 @@ export const runnerModule = defineClusterModule({
     });
     runner.handler.watchedStreams.serve(peers);
     peers.hear(AFFINITY, (known) => transactions.redirected(known));
-    peers.serve(EVALUATE, (commands) => runner.evaluate(commands));
+    peers.serve(EVALUATE, (commands, { from }) =>
+      runner.evaluate(commands, bus.capabilitiesOf(from)?.has('field-events') === true),
+    );
     peers.serve(BATCH_EVENTS, (events) => {
       runner.handler.publish(events);
       return null;

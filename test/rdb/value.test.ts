@@ -46,8 +46,8 @@ const stream = fc
     const waiting = pending.map((each, i) => ({ ...each, id: new Uint8Array(16).fill(i + 1) }));
     const lastId = new Uint8Array(16).fill(0xff);
     const consumers = [
-      { name: Buffer.from('alice'), seenMs: 5, pending: waiting.slice(2) },
-      { name: Buffer.from('bob'), seenMs: 7, pending: waiting.slice(0, 2) },
+      { name: Buffer.from('alice'), seenMs: 5, activeMs: 5, pending: waiting.slice(2) },
+      { name: Buffer.from('bob'), seenMs: 7, activeMs: 7, pending: waiting.slice(0, 2) },
     ];
     const made = groups.map((name) => ({ name, lastId: sorted[0] ?? lastId, entriesRead, consumers, nacked: [] }));
     const image = { entries, lastId, maxDeletedId: new Uint8Array(16).fill(3), added: 77, groups: made };

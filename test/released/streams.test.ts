@@ -126,3 +126,21 @@ test(
     }
   },
 );
+
+test('a consumer that a release has written was active when it was seen', needs('git history'), async (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-test-'));
+  context.after(() => rmSync(directory, { recursive: true, force: true }));
+  await withNode(directory, undefined, async (call) => {
+    await call('XADD s 1-1 f v');
+    await call('XGROUP CREATE s g 0');
+    for (const name of ['busy', 'unused']) await call(`XGROUP CREATECONSUMER s g ${name}`);
+  });
+  await withNode(directory, releasedMain('c29f7863'), async (call) => {
+    await call('XREADGROUP GROUP g busy STREAMS s >');
+    assert.match(await call('XINFO CONSUMERS s g'), /"busy","pending",1,.*"unused","pending",0,/);
+  });
+  await withNode(directory, undefined, async (call) => {
+    await call('CONFIG SET reported-redis-version 7.2.0');
+    assert.match(await call('XINFO CONSUMERS s g'), /"busy","pending",1,"idle",(\d+),"inactive",\1\].*"inactive",-1\]/);
+  });
+});

@@ -123,3 +123,21 @@ void test('a user who may not read all keys of an index, or a dictionary, is ref
   assert.deepEqual(await guest.call('FT.MGET', 'own', 'k1'), [null]);
   assert.equal(await client.call('EXISTS', 'k1'), 1);
 });
+
+test('FT.INFO has the indexing errors of each attribute, at the positions where clients read them', async () => {
+  await client.call('FLUSHALL');
+  await client.call('FT.CREATE', 'i', 'SCHEMA', 't', 'TEXT', 'n', 'AS', 'number', 'NUMERIC');
+  const empty = (await client.call('FT.INFO', 'i')) as unknown[];
+  assert.equal(empty[empty.indexOf('bytes_per_record_avg') + 1], 'nan');
+  await client.call('HSET', 'good', 'n', 1);
+  await client.call('HSET', 'bad', 'n', 'one');
+  await client.call('WAIT', nodes - 1, 0);
+  const info = (await client.call('FT.INFO', 'i')) as unknown[];
+  const ofIndex = (info[info.indexOf('Index Errors') + 1] as unknown[]).slice(0, 6);
+  assert.deepEqual([ofIndex[1], ofIndex[5]], [1, 'bad']);
+  const none = ['indexing failures', 0, 'last indexing error', 'N/A', 'last indexing error key', 'N/A'];
+  assert.deepEqual(info[info.indexOf('field statistics') + 1], [
+    ['identifier', 't', 'attribute', 't', 'Index Errors', none],
+    ['identifier', 'n', 'attribute', 'number', 'Index Errors', ofIndex],
+  ]);
+});

@@ -43,8 +43,10 @@ export interface ScanRow {
   readonly summary: string;
   /** The elements to walk over, whose keys are scattered. */
   open(elements: Elements, view: View): Walkable;
+  /** Returns all elements of a collection that is small enough for Redis to keep it in order. Throws `Miss`. */
+  ordered?(elements: Elements): (readonly [member: Uint8Array, value?: Uint8Array])[] | undefined;
   /** Adds an element to the reply; key and value are valid during the call. */
-  show(shown: Shown, key: Uint8Array, value: Uint8Array, withValues: boolean, elements: Elements): void;
+  show(shown: Shown, key: Uint8Array, value: Uint8Array, withValues: boolean): void;
   /** The option that omits the values, if it has one. */
   readonly withoutValues?: 'NOVALUES' | 'NOSCORES';
 }
@@ -111,7 +113,17 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
   const row = typedRowAt(view, args, 1, scan.type);
   if (!row.live) return '0';
   const { count, pattern, withValues } = filterOf(scan, args);
+  const isWanted = (member: Uint8Array): boolean => pattern === undefined || globMatchesInTime(pattern, member);
   const elements = view.lastingElements(row);
+  const ordered = cursor === 0 ? scan.ordered?.(elements) : undefined;
+  if (ordered !== undefined) {
+    for (const [member, value] of ordered) {
+      if (!isWanted(member)) continue;
+      shown.add(member);
+      if (withValues && value !== undefined) shown.add(value);
+    }
+    return '0';
+  }
   const limit = elements.base instanceof PackedElements && elements.count <= WHOLE_COUNT ? Infinity : count;
   const lower = cursor < SCATTER_RANGE ? scatterKey(cursor) : undefined;
   if (lower === undefined) return '0';
@@ -127,8 +139,7 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
     }
     seen++;
     last = scatter;
-    if (pattern === undefined || globMatchesInTime(pattern, memberOf(key)))
-      scan.show(shown, key, value, withValues, elements);
+    if (isWanted(memberOf(key))) scan.show(shown, key, value, withValues);
     return true;
   });
   return String(next);

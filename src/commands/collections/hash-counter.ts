@@ -10,13 +10,13 @@ import { hashCommand, hashDoc } from './hash-plain.ts';
 import { addInt64, int64Of, integerBytes, parseInt64 } from '../number.ts';
 import type { Reply } from '../reply.ts';
 import { addLongDouble, formatLongDouble, isFinite, parseLongDouble } from '../strings/string-long-double.ts';
-import { each } from '../events.ts';
+import { writesFields } from './hash-events.ts';
 
 export const counterHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hincrby',
     syntax: 'key field increment:i',
-    events: each('h', 'hincrby'),
+    events: writesFields('hincrby'),
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
@@ -26,7 +26,7 @@ export const counterHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hincrbyfloat',
     syntax: 'key field increment:d',
-    events: each('h', 'hincrbyfloat'),
+    events: writesFields('hincrbyfloat'),
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',

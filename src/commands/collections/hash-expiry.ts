@@ -15,8 +15,9 @@ import { hashCommand, hashDoc } from './hash-plain.ts';
 import { parseInt64 } from '../number.ts';
 import { EX, EXAT, type ExpiryUnit, optionName, PX, PXAT } from '../options.ts';
 import type { Reply } from '../reply.ts';
-import { each, type EventRule } from '../events.ts';
+import type { EventRule } from '../events.ts';
 import { FIELDS, WHEN, usage } from '../syntax-words.ts';
+import { affectsFields } from './hash-events.ts';
 
 /** The reply for each field. */
 const answer = { NO_FIELD: -2, NO_DEADLINE: -1, NOT_MET: 0, SET: 1, DELETED: 2 } as const;
@@ -44,7 +45,7 @@ export const expiryHashCommands: readonly Command[] = [
     name: 'hpersist',
     syntax: `key ${FIELDS}`,
     keyFlags: 'RW update',
-    events: each('h', 'hpersist'),
+    events: affectsFields('hpersist'),
     arity: -5,
     flags: ['write', 'fast'],
     access: 'update',
@@ -166,7 +167,7 @@ function persist(view: View, args: Args): Reply {
 function expiresFields(unit: ExpiryUnit): EventRule {
   return (touched, args, put, nowMs) => {
     if (touched.length === 0) return;
-    each('h', deadlineEvent(fieldDeadlineOf(args, 2, unit, nowMs, ''), nowMs))(touched, args, put, nowMs);
+    affectsFields(deadlineEvent(fieldDeadlineOf(args, 2, unit, nowMs, ''), nowMs))(touched, args, put, nowMs);
   };
 }
 

@@ -30,8 +30,13 @@ export class HashFields implements Walkable {
   private readonly nowMs: number;
   /** Whether any field may have expired. */
   private someDue: boolean;
+  private readonly row: Row | undefined;
 
-  constructor(elements: Elements, nowMs: number) {
+  /** `row` learns which fields change, for its keyspace events. */
+  constructor(elements: Elements, nowMs: number, row?: Row) {
+    this.row = row;
+    // While events are off nothing takes the list, and it would grow with each command of a script.
+    if (row !== undefined) row.affectedFields = undefined;
     this.elements = elements;
     this.nowMs = nowMs;
     this.someDue = isPast(earliestDeadline(elements.meta), nowMs);
@@ -42,12 +47,12 @@ export class HashFields implements Walkable {
     return this.elements.count;
   }
 
-  /** Removes expired fields. Returns false if there were none. Throws `Miss`. */
-  sweep(): boolean {
-    if (!this.someDue) return false;
+  /** Removes expired fields. Throws `Miss`. */
+  sweep(): void {
+    if (!this.someDue) return;
     const removed = removeDueFields(this.elements, this.nowMs, REMOVED_FIRST);
     this.someDue = isPast(earliestDeadline(this.elements.meta), this.nowMs);
-    return removed > 0;
+    if (this.row !== undefined && removed.length > 0) this.row.lostFields = removed;
   }
 
   /** The value; valid until the tick ends. Throws `Miss`. */
@@ -74,10 +79,11 @@ export class HashFields implements Walkable {
   /** Deletes a field. Returns true if it existed. Throws `Miss`. */
   delete(key: Uint8Array): boolean {
     const { elements } = this;
-    if (elements.meta.length === 0) return elements.delete(ELEMENT, key);
     const wasDue = this.someDue && this.isDue(key);
     setFieldDeadline(elements, key, 0);
-    return elements.delete(ELEMENT, key) && !wasDue;
+    const existed = elements.delete(ELEMENT, key) && !wasDue;
+    if (existed) this.affect(key);
+    return existed;
   }
 
   /** Deadline of an existing field, in ms since 1970; 0: it has none. Throws `Miss`. */
@@ -88,7 +94,7 @@ export class HashFields implements Walkable {
   /** Sets the deadline of an existing field; 0: none. Throws `Miss`. */
   setDeadline(key: Uint8Array, deadlineMs: number): void {
     const { elements } = this;
-    setFieldDeadline(elements, key, deadlineMs);
+    if (setFieldDeadline(elements, key, deadlineMs) || deadlineMs !== 0) this.affect(key);
     // As in Redis, setting the same deadline again counts as a write, for WATCH and keyspace events.
     if (deadlineMs !== 0) elements.meta = copyOf(elements.meta);
   }
@@ -97,6 +103,10 @@ export class HashFields implements Walkable {
   walk(range: TagRange): ElementSteps {
     const fields = this.elements.walk(ELEMENT, range);
     return this.someDue ? new LiveSteps(fields, this.elements.walk(DEADLINE, range), this.nowMs) : fields;
+  }
+
+  private affect(key: Uint8Array): void {
+    if (this.row !== undefined) (this.row.affectedFields ??= []).push(key);
   }
 
   private isDue(key: Uint8Array): boolean {
@@ -184,8 +194,8 @@ export function lastingFieldsAt(view: View, args: Args): HashFields | undefined 
 
 /** The fields of an existing hash, for changes. Throws `Miss`. */
 export function fieldsOf(view: View, row: Row): HashFields {
-  const fields = new HashFields(view.elements(row), view.expiryMs);
-  if (fields.sweep()) row.hasLostFields = true;
+  const fields = new HashFields(view.elements(row), view.expiryMs, row);
+  fields.sweep();
   return fields;
 }
 
@@ -194,5 +204,5 @@ export function fieldsOf(view: View, row: Row): HashFields {
  */
 export function fieldsToFill(view: View, args: Args): HashFields {
   const row = typedRowAt(view, args, 1, rowType.HASH);
-  return row.live ? fieldsOf(view, row) : new HashFields(view.create(row, rowType.HASH), view.expiryMs);
+  return row.live ? fieldsOf(view, row) : new HashFields(view.create(row, rowType.HASH), view.expiryMs, row);
 }

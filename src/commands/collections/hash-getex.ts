@@ -11,15 +11,16 @@ import { fieldKeyAt, fieldsOf, fieldsToFill, type HashFields } from './hash-fiel
 import { type AccessOptions, accessOptions, type FieldWords } from './hash-options.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
 import type { Reply } from '../reply.ts';
-import { each, type EventRule } from '../events.ts';
+import type { EventRule } from '../events.ts';
 import { EXPIRATION, FIELDS } from '../syntax-words.ts';
+import { affectsFields, fieldsOfPairs } from './hash-events.ts';
 
 export const getexHashCommands: readonly Command[] = [
   hashCommand({
     name: 'hgetdel',
     syntax: `key ${FIELDS}`,
     keyFlags: 'RW access delete',
-    events: each('h', 'hdel'),
+    events: affectsFields('hdel'),
     arity: -5,
     flags: ['write', 'fast'],
     access: 'update',
@@ -87,14 +88,15 @@ function getAndExpire(view: View, args: Args): Reply {
 function getEvents(...[touched, args, put, nowMs]: Parameters<EventRule>): void {
   if (touched.length === 0) return;
   const { deadlineMs } = accessOptions(args, 'hgetex', nowMs);
-  each('h', deadlineMs === undefined ? 'hpersist' : deadlineEvent(deadlineMs, nowMs))(touched, args, put, nowMs);
+  affectsFields(deadlineMs === undefined ? 'hpersist' : deadlineEvent(deadlineMs, nowMs))(touched, args, put, nowMs);
 }
 
 function setEvents(...[touched, args, put, nowMs]: Parameters<EventRule>): void {
   if (touched.length === 0) return;
-  for (const one of touched) put('h', 'hset', one);
-  const { deadlineMs } = accessOptions(args, 'hsetex', nowMs);
-  if (deadlineMs !== undefined) each('h', deadlineEvent(deadlineMs, nowMs))(touched, args, put, nowMs);
+  const options = accessOptions(args, 'hsetex', nowMs);
+  for (const one of touched) put('h', 'hset', one, () => fieldsOfPairs(args, options));
+  const { deadlineMs } = options;
+  if (deadlineMs !== undefined) affectsFields(deadlineEvent(deadlineMs, nowMs))(touched, args, put, nowMs);
 }
 
 function setWithOptions(view: View, args: Args): Reply {

@@ -11,7 +11,7 @@ import { CommandError, wrongArity } from '../errors.ts';
 import { fieldKeyAt, fieldsAt, fieldsOf, fieldsToFill } from './hash-fields.ts';
 import { fillInTicks } from './long-store.ts';
 import { OK, type Reply } from '../reply.ts';
-import { each } from '../events.ts';
+import { affectsFields, writesFields } from './hash-events.ts';
 
 export const hashCommand = commandsOf('hash');
 export const hashDoc = docsOf('hash');
@@ -21,7 +21,7 @@ export const plainHashCommands: readonly Command[] = [
     name: 'hset',
     syntax: 'key (field value)...',
     keyFlags: 'RW update',
-    events: each('h', 'hset'),
+    events: writesFields('hset'),
     arity: -4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
@@ -33,7 +33,7 @@ export const plainHashCommands: readonly Command[] = [
     name: 'hmset',
     syntax: 'key (field value)...',
     keyFlags: 'RW update',
-    events: each('h', 'hset'),
+    events: writesFields('hset'),
     arity: -4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
@@ -48,7 +48,7 @@ export const plainHashCommands: readonly Command[] = [
     name: 'hsetnx',
     syntax: 'key field value',
     keyFlags: 'RW insert',
-    events: each('h', 'hset'),
+    events: writesFields('hset'),
     arity: 4,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
@@ -77,7 +77,7 @@ export const plainHashCommands: readonly Command[] = [
     name: 'hdel',
     syntax: 'key field...',
     keyFlags: 'RW delete',
-    events: each('h', 'hdel'),
+    events: affectsFields('hdel'),
     arity: -3,
     flags: ['write', 'fast'],
     access: 'update',

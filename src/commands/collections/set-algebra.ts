@@ -29,7 +29,8 @@ import { selectInBags } from './set-bags.ts';
 import { membersAt, setCommand, setDoc } from './set-row.ts';
 import { LookedUp, MembershipSteps, MAX_PASSED, SideBySide, UnionSteps } from './set-steps.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
+import { inSetOrder } from './set-order.ts';
 
 /**
  * Builds the walk over the result. Undefined if it is empty. Over several ticks only walks are used, since they see a
@@ -101,7 +102,7 @@ function both(name: string, summary: string, algebra: Algebra, complexity: strin
     }),
     setCommand({
       name: `${name}store`,
-      events: stores('s', `${name}store`),
+      events: overwrites('s', `${name}store`),
       arity: -3,
       syntax: 'destination:k key...',
       keyFlags: [name === 'sinter' ? 'RW update' : 'OW update', 'RO access'],
@@ -116,10 +117,10 @@ function both(name: string, summary: string, algebra: Algebra, complexity: strin
 }
 
 function membersOf(view: View, args: Args, algebra: Algebra): Reply {
-  const members: Reply[] = [];
+  const members: Uint8Array[] = [];
   const steps = algebra.steps(setsAt(view, args, { from: 1, inOneTick: true }), true);
   if (steps !== undefined) eachStep(steps, (key) => void members.push(memberCopy(key)));
-  return new SetReply(members);
+  return new SetReply(inSetOrder(members));
 }
 
 function* membersOfSliced(view: View, args: Args, algebra: Algebra): Sliced<Reply> {

@@ -19,6 +19,7 @@ import { walkable } from './collection-random.ts';
 import { memberKeyAt, membersAt, setCommand, setDoc } from './set-row.ts';
 import type { Sliced } from '../sliced.ts';
 import { each, type PutEvent, type TouchedRow } from '../events.ts';
+import { inSetOrder, smallIntegersOf } from './set-order.ts';
 
 export const plainSetCommands: readonly Command[] = [
   setCommand({
@@ -103,6 +104,7 @@ export const plainSetCommands: readonly Command[] = [
     category: 'set',
     summary: 'Iterates over the members of a set.',
     open: walkable,
+    ordered: (elements) => smallIntegersOf(elements)?.map((member) => [member]),
     show: (shown, key) => shown.add(memberOf(key)),
   }),
 ];
@@ -148,9 +150,9 @@ function areMembers(view: View, args: Args): Reply {
 }
 
 function all(view: View, args: Args): Reply {
-  const members: Reply[] = [];
+  const members: Uint8Array[] = [];
   membersAt(view, args)?.each(ELEMENT, {}, (key) => void members.push(memberCopy(key)));
-  return new SetReply(members);
+  return new SetReply(inSetOrder(members));
 }
 
 function* allSliced(view: View, args: Args): Sliced<Reply> {

@@ -23,7 +23,7 @@ import { dumpedString, dumpStringSliced, restoreStringSliced } from './rdb-strin
 import { OK, type Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { SLICE_BYTES } from '../strings/string-slices.ts';
-import { each } from '../events.ts';
+import { overwrites } from '../events.ts';
 import { requireFeature } from '../features.ts';
 import { dataTypeOf } from '../families.ts';
 
@@ -32,7 +32,7 @@ const NO_FIELD_DEADLINES =
 const BAD_DATA = 'ERR Bad data format';
 const BAD_CHECKSUM = 'ERR DUMP payload version or checksum are wrong';
 
-const restoreEvents = each('g', 'restore');
+const restoreEvents = overwrites('g', 'restore');
 
 const restoreRow: Command = keyCommand({
   name: 'restore',

@@ -19,7 +19,7 @@ import {
 } from '../key-row.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply, SimpleString } from '../reply.ts';
-import { moves, stores } from '../events.ts';
+import { moves, overwrites, stores } from '../events.ts';
 
 export const plainKeyCommands: readonly Command[] = [
   keyCommand({
@@ -113,7 +113,7 @@ export const plainKeyCommands: readonly Command[] = [
     name: 'copy',
     syntax: 'source:k destination:k [DB destination-db:i] [REPLACE]',
     keyFlags: ['RO access', 'OW update'],
-    events: stores('g', 'copy_to'),
+    events: overwrites('g', 'copy_to'),
     arity: -3,
     flags: ['write', 'denyoom'],
     keys: TWO_KEYS,

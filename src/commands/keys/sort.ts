@@ -28,7 +28,7 @@ import type { Sliced } from '../sliced.ts';
 import { sortSliced } from './sort-sliced.ts';
 import { memberOfOrder, SortedSet } from '../sorted-sets/sorted-set-row.ts';
 import { hasStar, lookUpPattern, type SortPattern, sortPattern } from './sort-pattern.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
 import { LIMIT, ORDER } from '../syntax-words.ts';
 
 const NOT_DOUBLES = "ERR One or more scores can't be converted into double";
@@ -60,7 +60,7 @@ export const sortCommands: readonly Command[] = [
     name: 'sort',
     syntax: `key [BY by-pattern:p1] ${LIMIT} [GET get-pattern:p1].. ${ORDER} [ALPHA] [STORE destination:k2]`,
     keyFlags: ['RO access', 'OW update'],
-    events: stores('l', 'sortstore'),
+    events: overwrites('l', 'sortstore'),
     arity: -2,
     flags: ['write', 'denyoom', 'movablekeys'],
     keys: SORT_KEYS,

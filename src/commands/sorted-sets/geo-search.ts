@@ -29,7 +29,7 @@ import {
   storeSortedSet,
 } from './sorted-set-row.ts';
 import { scoreAt } from './sorted-set-words.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
 import { COUNT_ANY, ORDER, SEARCH_SHAPE, UNIT, WITH_PLACE, usage } from '../syntax-words.ts';
 import { centreOf, polygonOf } from './geo-polygon.ts';
 
@@ -79,7 +79,7 @@ export const geoSearchCommands: readonly Command[] = [
     name: 'geosearchstore',
     syntax: `destination:k source:k ${SEARCH_SHAPE} [STOREDIST]`,
     keyFlags: ['OW update', 'RO access'],
-    events: stores('z', 'geosearchstore'),
+    events: overwrites('z', 'geosearchstore'),
     arity: -8,
     flags: ['write', 'denyoom'],
     keys: TWO_KEYS,
@@ -110,7 +110,7 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       name,
       syntax: `${syntax} [STORE storekey:k] [STOREDIST storedistkey:k]`,
       keyFlags: ['RO access', 'OW update'],
-      events: stores('z', 'georadiusstore'),
+      events: overwrites('z', 'georadiusstore'),
       arity,
       flags: ['write', 'denyoom', 'movablekeys'],
       keys: WITH_STORED,

@@ -39,7 +39,7 @@ import {
   storeSortedSet,
 } from './sorted-set-row.ts';
 import { scoreAt } from './sorted-set-words.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
 
 type Operation = 'union' | 'inter' | 'diff';
 type Aggregate = 'SUM' | 'MIN' | 'MAX' | 'COUNT';
@@ -90,7 +90,7 @@ function both(operation: Operation, what: string, complexity: string, storeSince
     }),
     sortedSetCommand({
       name: `z${operation}store`,
-      events: stores('z', `z${operation}store`),
+      events: overwrites('z', `z${operation}store`),
       arity: -4,
       syntax: `destination:k numkeys:i key...${weights}`,
       keyFlags: ['OW update', 'RO access'],

@@ -1,8 +1,6 @@
 /** ZRANDMEMBER and ZSCAN. */
 
 import { utf8 } from '../../util/bytes.ts';
-import { PackedElements } from '../../keyspace/cells/element-pack.ts';
-import type { Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
@@ -16,7 +14,7 @@ import { memberOf } from '../collections/member-key.ts';
 import { INT64_MAX } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { DoubleReply, PairsReply, type Reply } from '../reply.ts';
-import { scoreOf, sortedSetCommand, sortedSetDoc } from './sorted-set-row.ts';
+import { scoreOf, SortedSet, sortedSetCommand, sortedSetDoc } from './sorted-set-row.ts';
 import { doubleText } from '../double-text.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
 
@@ -41,19 +39,22 @@ export const sortedSetDrawCommands: readonly Command[] = [
     group: 'sorted-set',
     summary: 'Iterates over the members of a sorted set.',
     open: walkable,
-    show: (shown, key, value, withScores, elements) => {
+    ordered: (elements) =>
+      isSmallSortedSet(elements)
+        ? new SortedSet(elements).list({}).map(({ member, score }) => [member, utf8(smallSetScore(score))])
+        : undefined,
+    show: (shown, key, value, withScores) => {
       shown.add(memberOf(key));
-      if (withScores) shown.add(utf8(scannedScore(scoreOf(value), elements)));
+      if (withScores) shown.add(utf8(doubleText(scoreOf(value))));
     },
     withoutValues: 'NOSCORES',
   }),
 ];
 
 /** Redis stores whole scores of small sets as 64-bit integers, so ZSCAN does not show them as `1e+17`. */
-function scannedScore(score: number, elements: Elements): string {
+function smallSetScore(score: number): string {
   const isWide = Number.isInteger(score) && Math.abs(score) >= 1e17 && Math.abs(score) <= 2 ** 62;
-  const isWhole = isWide && elements.base instanceof PackedElements && isSmallSortedSet(elements);
-  return isWhole ? BigInt(score).toString() : doubleText(score);
+  return isWide ? BigInt(score).toString() : doubleText(score);
 }
 
 function pickMember(view: View, args: Args, { random }: Context): Reply {

@@ -32,7 +32,7 @@ import {
   storeSortedSet,
 } from './sorted-set-row.ts';
 import { lexRangeAt, type LexRange, scoreRangeAt, type ScoreRange } from './sorted-set-words.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
 import { LIMIT, usage } from '../syntax-words.ts';
 
 const LOG_AND_M = 'O(log(N)+M) for M members returned';
@@ -95,7 +95,7 @@ export const sortedSetRangeCommands: readonly Command[] = [
     name: 'zrangestore',
     syntax: `dst:k src:k min max [BYSCORE|BYLEX] [REV] ${LIMIT}`,
     keyFlags: ['OW update', 'RO access'],
-    events: stores('z', 'zrangestore'),
+    events: overwrites('z', 'zrangestore'),
     arity: -5,
     flags: ['write', 'denyoom'],
     keys: TWO_KEYS,

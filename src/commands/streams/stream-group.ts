@@ -8,12 +8,13 @@
  *                                                              | least pending 16 | greatest pending 16
  *                                                              [| u64 assignments | u64 ms of the oldest delivery]
  * CONSUMER          key: u32 group | name                      value: u64 ms when it was seen last | u64 pending
+ *                                                              [| u64 ms when it was active last + 1 (0: never)]
  * PENDING           key: u32 group | id                        value: u64 ms of the delivery | u64 deliveries | consumer's name
  * CONSUMER_PENDING  key: u32 group | u32 length | name | id    value: [u32 number of the assignment]
  * ```
  *
- * The parts in brackets speed up and order XREADGROUP CLAIM, and count as 0 where they are missing. Earlier releases
- * ignore them, and drop those of a group when they change it.
+ * Earlier releases ignore the parts in brackets, and drop them when they change the record. A consumer without that part
+ * was active when it was seen. The other parts speed up and order XREADGROUP CLAIM, and count as 0 where they are missing.
  *
  * An entry that XNACK has released is pending for the consumer `NACKED`, which clients do not see. To earlier releases
  * that is an ordinary consumer, whose entries have been idle since 1970.
@@ -47,7 +48,8 @@ const ASSIGNMENTS_AT = GREATEST_AT + ID_BYTES;
 const OLDEST_AT = ASSIGNMENTS_AT + 8;
 const GROUP_BYTES = OLDEST_AT + 8;
 
-const CONSUMER_BYTES = 16;
+const ACTIVE_AT = 16;
+const CONSUMER_BYTES = ACTIVE_AT + 8;
 const PENDING_HEADER = 16;
 const ASSIGNMENT_BYTES = 4;
 
@@ -58,9 +60,14 @@ export function isNacked(consumer: Uint8Array): boolean {
   return equalBytes(consumer, NACKED);
 }
 
+/** The `activeMs` of a consumer that has had no entry yet. */
+export const NEVER_ACTIVE = -1;
+
 export interface Consumer {
   readonly name: Uint8Array;
   seenMs: number;
+  /** When it last read or claimed an entry that became pending for it. */
+  activeMs: number;
   pending: number;
 }
 
@@ -183,14 +190,14 @@ export class Group {
     if (consumer !== undefined) return consumer;
     const record = this.stream.elements.get(CONSUMER, this.keyOf(name));
     if (record === undefined) return undefined;
-    consumer = { name: copyOf(name), seenMs: readStamp(record, 0), pending: readStamp(record, 8) };
+    consumer = decodeConsumer(copyOf(name), record);
     this.known.set(text, consumer);
     return consumer;
   }
 
   /** Requires: there is no consumer with this name. */
   createConsumer(name: Uint8Array, nowMs: number): Consumer {
-    const consumer = { name: copyOf(name), seenMs: nowMs, pending: 0 };
+    const consumer = { name: copyOf(name), seenMs: nowMs, activeMs: NEVER_ACTIVE, pending: 0 };
     this.stream.elements.add(CONSUMER, this.keyOf(name), recordOf(consumer));
     this.known.set(Buffer.from(name).toString('latin1'), consumer);
     this.consumers++;
@@ -204,13 +211,20 @@ export class Group {
     return consumer;
   }
 
+  /** Like `seenConsumer`, for one that gets an entry. Throws `Miss`. */
+  activeConsumer(name: Uint8Array, nowMs: number): Consumer {
+    const consumer = this.seenConsumer(name, nowMs);
+    consumer.activeMs = nowMs;
+    return consumer;
+  }
+
   /** All consumers but `NACKED`, by name; without changes that were not saved yet. Throws `Miss`. */
   allConsumers(): Consumer[] {
     const consumers: Consumer[] = [];
     const prefix = this.keyOf(EMPTY);
     this.stream.elements.each(CONSUMER, rangeOfPrefix(prefix), (key, record) => {
       const name = key.slice(prefix.length);
-      if (!isNacked(name)) consumers.push({ name, seenMs: readStamp(record, 0), pending: readStamp(record, 8) });
+      if (!isNacked(name)) consumers.push(decodeConsumer(name, record));
     });
     return consumers;
   }
@@ -367,11 +381,18 @@ function rangeOfPrefix(prefix: Uint8Array): TagRange {
   return upper === undefined ? { lower: prefix } : { lower: prefix, upper };
 }
 
-function recordOf({ seenMs, pending }: Consumer): Uint8Array {
-  const record = new Uint8Array(CONSUMER_BYTES);
+function recordOf({ seenMs, activeMs, pending }: Consumer): Uint8Array {
+  const record = new Uint8Array(activeMs === seenMs ? ACTIVE_AT : CONSUMER_BYTES);
   writeStamp(record, 0, seenMs);
   writeStamp(record, 8, pending);
+  if (activeMs !== seenMs) writeStamp(record, ACTIVE_AT, activeMs + 1);
   return record;
+}
+
+function decodeConsumer(name: Uint8Array, record: Uint8Array): Consumer {
+  const seenMs = readStamp(record, 0);
+  const activeMs = record.length < CONSUMER_BYTES ? seenMs : readStamp(record, ACTIVE_AT) - 1;
+  return { name, seenMs, activeMs, pending: readStamp(record, 8) };
 }
 
 function encodePending(consumer: Uint8Array, deliveredMs: number, deliveries: number): Uint8Array {

@@ -60,6 +60,7 @@ function imageOfGroup(group: Group): GroupImage {
   const consumers = group.allConsumers().map((consumer) => ({
     name: consumer.name,
     seenMs: consumer.seenMs,
+    activeMs: consumer.activeMs,
     pending: group.pendingIdsOf(consumer.name, LEAST_ID).map(imageOf),
   }));
   return { name, lastId, entriesRead, consumers, nacked: group.nackedIds().map(imageOf) };
@@ -86,11 +87,12 @@ function addGroup(stream: Stream, image: GroupImage, mustBeNew: boolean): boolea
   const found = Group.find(stream, image.name);
   if (found !== undefined && mustBeNew) return false;
   const group = found ?? Group.create(stream, image.name, image.lastId, image.entriesRead);
-  const nacked = image.nacked.length === 0 ? [] : [{ name: NACKED, seenMs: 0, pending: image.nacked }];
-  for (const { name, seenMs, pending } of [...image.consumers, ...nacked]) {
+  const nacked = image.nacked.length === 0 ? [] : [{ name: NACKED, seenMs: 0, activeMs: 0, pending: image.nacked }];
+  for (const { name, seenMs, activeMs, pending } of [...image.consumers, ...nacked]) {
     const known = group.consumer(name);
     if (known !== undefined && mustBeNew) return false;
     const consumer: Consumer = known ?? group.createConsumer(name, seenMs);
+    consumer.activeMs = activeMs;
     for (const { id, deliveredMs, deliveries } of pending) {
       const before = group.pendingAt(id);
       if (before !== undefined && mustBeNew) return false;

@@ -3,17 +3,19 @@
 import { compareBytes } from '../../util/bytes.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command } from '../command.ts';
+import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
 import { optionName } from '../options.ts';
 import { MapReply, type Reply, SimpleString } from '../reply.ts';
 import { shownDeliveries } from './stream-deliveries.ts';
-import { entriesUpTo, Group, hasGaps, isNacked, NACKED } from './stream-group.ts';
+import { type Consumer, entriesUpTo, Group, hasGaps, isNacked, NACKED, NEVER_ACTIVE } from './stream-group.ts';
 import { GREATEST_ID, LEAST_ID, textOfId } from './stream-id.ts';
 import { entriesBetween } from './stream-plain.ts';
 import { Producers } from './stream-producers.ts';
 import { existingStreamAt, quoted, type Stream, streamCommand, streamDoc } from './stream-row.ts';
+import { reportsAtLeast } from '../reported-version.ts';
+import { producersOf } from './stream-idempotent.ts';
 
 const SECOND_KEY = { first: 2, last: 2, step: 1 } as const;
 
@@ -96,10 +98,10 @@ function existing(view: View, args: Args): Stream {
   return existingStreamAt(view, args, 2);
 }
 
-function streamInfo(view: View, args: Args): Reply {
+function streamInfo(view: View, args: Args, context: Context): Reply {
   const stream = existing(view, args);
   const count = args.count > 3 ? fullCount(args) : undefined;
-  return count === undefined ? shortInfo(view, stream) : fullInfo(view, stream, count);
+  return count === undefined ? shortInfo(view, stream, context) : fullInfo(view, stream, count, context);
 }
 
 function fullCount(args: Args): number {
@@ -114,7 +116,7 @@ function fullCount(args: Args): number {
 }
 
 /** The fields of both forms. The number of nodes is what Redis would have for small entries. */
-function numbers(view: View, stream: Stream): [Reply, Reply][] {
+function numbers(view: View, stream: Stream, context: Context): [Reply, Reply][] {
   const nodes = Math.ceil(stream.length / NODE_ENTRIES);
   return [
     ['length', stream.length],
@@ -124,11 +126,13 @@ function numbers(view: View, stream: Stream): [Reply, Reply][] {
     ['max-deleted-entry-id', textOfId(stream.maxDeletedId)],
     ['entries-added', stream.added],
     ['recorded-first-entry-id', textOfId(stream.firstId())],
-    ...producerNumbers(Producers.find(stream, view.nowMs)),
+    ...producerNumbers(
+      reportsAtLeast(context, 8, 6) ? producersOf(view, stream, context) : Producers.find(stream, view.nowMs),
+    ),
   ];
 }
 
-/** Only a stream that has used the feature shows these fields: some clients of Redis 7 fail on fields that they do not know. */
+/** To clients that expect an older Redis, only a stream that has used the feature shows these fields. */
 function producerNumbers(producers: Producers | undefined): [Reply, Reply][] {
   if (producers === undefined) return [];
   const tracked = producers.tracked();
@@ -142,21 +146,21 @@ function producerNumbers(producers: Producers | undefined): [Reply, Reply][] {
   ];
 }
 
-function shortInfo(view: View, stream: Stream): Reply {
+function shortInfo(view: View, stream: Stream, context: Context): Reply {
   const edge = (reverse: boolean): Reply => entriesBetween(stream, LEAST_ID, GREATEST_ID, 1, reverse)[0] ?? null;
   return new MapReply([
-    ...numbers(view, stream),
+    ...numbers(view, stream, context),
     ['groups', Group.all(stream).length],
     ['first-entry', edge(false)],
     ['last-entry', edge(true)],
   ]);
 }
 
-function fullInfo(view: View, stream: Stream, count: number): Reply {
+function fullInfo(view: View, stream: Stream, count: number, context: Context): Reply {
   return new MapReply([
-    ...numbers(view, stream),
+    ...numbers(view, stream, context),
     ['entries', entriesBetween(stream, LEAST_ID, GREATEST_ID, count)],
-    ['groups', Group.all(stream).map((group) => fullGroup(group, count))],
+    ['groups', Group.all(stream).map((group) => fullGroup(group, count, context))],
   ]);
 }
 
@@ -180,7 +184,7 @@ function groupInfo(group: Group): Reply {
   ]);
 }
 
-function fullGroup(group: Group, count: number): Reply {
+function fullGroup(group: Group, count: number, context: Context): Reply {
   const pending: Reply[] = [];
   group.eachPending(LEAST_ID, GREATEST_ID, (id, { consumer, deliveredMs, deliveries }) => {
     pending.push([textOfId(id), isNacked(consumer) ? '' : consumer, deliveredMs, shownDeliveries(deliveries)]);
@@ -193,18 +197,19 @@ function fullGroup(group: Group, count: number): Reply {
     ['entries-read', group.entriesRead ?? null],
     ['lag', lagOf(group)],
     ['pel-count', group.pending],
-    ...(nacked === undefined ? [] : [['nacked-count', nacked.pending] as const]),
+    ...(nacked !== undefined || reportsAtLeast(context, 8, 8) ? [['nacked-count', nacked?.pending ?? 0] as const] : []),
     ['pending', pending],
-    ['consumers', group.allConsumers().map((consumer) => fullConsumer(group, consumer, count))],
+    ['consumers', group.allConsumers().map((consumer) => fullConsumer(group, consumer, count, context))],
   ]);
 }
 
-function fullConsumer(group: Group, consumer: ReturnType<Group['allConsumers']>[number], count: number): Reply {
-  const { name, seenMs, pending } = consumer;
+function fullConsumer(group: Group, consumer: Consumer, count: number, context: Context): Reply {
+  const { name, seenMs, activeMs, pending } = consumer;
   const ids = group.pendingIdsOf(name, LEAST_ID, count);
   return new MapReply([
     ['name', name],
     ['seen-time', seenMs],
+    ...(reportsAtLeast(context, 7, 2) ? [['active-time', activeMs] as const] : []),
     ['pel-count', pending],
     [
       'pending',
@@ -216,17 +221,22 @@ function fullConsumer(group: Group, consumer: ReturnType<Group['allConsumers']>[
   ]);
 }
 
-function consumers(view: View, args: Args): Reply {
+function consumers(view: View, args: Args, context: Context): Reply {
   const group = Group.find(existing(view, args), args.at(3));
   if (group === undefined) {
     throw new CommandError(`NOGROUP No such consumer group '${quoted(args, 3)}' for key name '${quoted(args, 2)}'`);
   }
-  return group.allConsumers().map(
-    ({ name, seenMs, pending }) =>
-      new MapReply([
-        ['name', name],
-        ['pending', pending],
-        ['idle', Math.max(view.nowMs - seenMs, 0)],
-      ]),
-  );
+  const since = (ms: number): number => (ms === NEVER_ACTIVE ? -1 : Math.max(view.nowMs - ms, 0));
+  const showsActivity = reportsAtLeast(context, 7, 2);
+  return group
+    .allConsumers()
+    .map(
+      ({ name, seenMs, activeMs, pending }) =>
+        new MapReply([
+          ['name', name],
+          ['pending', pending],
+          ['idle', since(seenMs)],
+          ...(showsActivity ? [['inactive', since(activeMs)] as const] : []),
+        ]),
+    );
 }

@@ -3,7 +3,7 @@
 import { compareBytes } from '../../util/bytes.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command } from '../command.ts';
+import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { clampedIntegerOf, clampToSafe, int64Of, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -24,6 +24,7 @@ import {
 import { entryReply } from './stream-plain.ts';
 import { quoted, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
 import { namesConsumer } from './stream-events.ts';
+import { reportsAtLeast } from '../reported-version.ts';
 
 /** Entries that XAUTOCLAIM claims without a COUNT, and entries it visits for each, as in Redis. */
 const CLAIM_COUNT = 100;
@@ -180,7 +181,7 @@ function integerAt(args: Args, i: number, refusal: string): number {
   return clampToSafe(value);
 }
 
-function claim(view: View, args: Args): Reply {
+function claim(view: View, args: Args, context: Context): Reply {
   const group = groupAt(view, args);
   const minIdleMs = Math.max(integerAt(args, 4, 'ERR Invalid min-idle-time argument for XCLAIM'), 0);
   const ids: StreamId[] = [];
@@ -192,6 +193,7 @@ function claim(view: View, args: Args): Reply {
   }
   const options = claimOptions(view, args, at, group);
   options.minIdleMs = minIdleMs;
+  if (reportsAtLeast(context, 7, 2)) group.seenConsumer(args.at(3), view.nowMs);
   const claimed: Reply[] = [];
   for (const id of ids) {
     const before = group.pendingAt(id);
@@ -243,7 +245,7 @@ function claimOne(
   if (before === undefined && !options.force) return undefined;
   const isOwned = before !== undefined && !isNacked(before.consumer);
   if (isOwned && minIdleMs > 0 && view.nowMs - before.deliveredMs < minIdleMs) return undefined;
-  const consumer = group.seenConsumer(name, view.nowMs);
+  const consumer = group.activeConsumer(name, view.nowMs);
   const soFar = before?.deliveries ?? 1;
   const counted = justId ? soFar : oneMoreDelivery(soFar);
   group.assign(id, consumer, deliveredMs, options.deliveries ?? counted, before);
@@ -256,7 +258,7 @@ function claimCount(args: Args, i: number): number {
   return clampToSafe(value);
 }
 
-function claimIdle(view: View, args: Args): Reply {
+function claimIdle(view: View, args: Args, context: Context): Reply {
   const minIdleMs = Math.max(integerAt(args, 4, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'), 0);
   const first = intervalStartAt(args, 5);
   let count = CLAIM_COUNT;
@@ -270,6 +272,7 @@ function claimIdle(view: View, args: Args): Reply {
   }
   const group = groupAt(view, args);
   const options: ClaimOptions = { minIdleMs, deliveredMs: view.nowMs, deliveries: undefined, force: false, justId };
+  if (reportsAtLeast(context, 7, 2)) group.seenConsumer(args.at(3), view.nowMs);
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
   let next = '0-0';

@@ -6,7 +6,7 @@
 import { compareBytes, copyOf } from '../../util/bytes.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import type { Command, KeyFinder } from '../command.ts';
+import type { Command, Context, KeyFinder } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -18,6 +18,7 @@ import { GREATEST_ID, idAfter, idAt, idBefore, LEAST_ID, type StreamId, textOfId
 import { entriesBetween, entryReply } from './stream-plain.ts';
 import { quoted, type Stream, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
 import { namesConsumer } from './stream-events.ts';
+import { reportsAtLeast } from '../reported-version.ts';
 
 /** The options before STREAMS, and the position of the keys. */
 export interface ReadOptions {
@@ -80,9 +81,34 @@ export const readStreamCommands: readonly Command[] = [
 ];
 
 /** Reads once, without waiting. */
-function read(view: View, args: Args): Reply {
+function read(view: View, args: Args, context: Context): Reply {
   const options = readOptions(args);
-  return readStreams(view, args, options, startsOf(view, args, options)) ?? NULL_ARRAY;
+  const reply = readStreams(view, args, options, startsOf(view, args, options));
+  if (options.group !== undefined && reportsAtLeast(context, 7, 2)) recordAttempt(view, args, options, options.group);
+  return reply ?? NULL_ARRAY;
+}
+
+/** A poll that finds nothing is recorded at most this often, since that is a write. */
+const SEEN_EVERY_MS = 1_000;
+
+/**
+ * Since Redis 7.2 a read that finds nothing also creates its consumer, and marks it as seen. One with BLOCK only creates
+ * it: each write makes the other waiters try again, so they could keep each other busy. Throws `Miss`.
+ */
+function recordAttempt(
+  view: View,
+  args: Args,
+  { keysAt, keyCount, blockMs }: ReadOptions,
+  { nameAt, consumerAt }: NonNullable<ReadOptions['group']>,
+): void {
+  const name = args.at(consumerAt);
+  for (let i = keysAt; i < keysAt + keyCount; i++) {
+    const group = groupOf(args, i, streamAt(view, args, i), nameAt);
+    const known = group.consumer(name);
+    if (known !== undefined && (blockMs !== undefined || view.nowMs - known.seenMs < SEEN_EVERY_MS)) continue;
+    group.seenConsumer(name, view.nowMs);
+    group.save();
+  }
 }
 
 /** Parses the arguments of XREAD or XREADGROUP. Throws `CommandError`. */
@@ -242,7 +268,7 @@ function claim(view: View, group: Group, name: Uint8Array, { count, claimIdleMs 
   return claimable(group, view.nowMs, claimIdleMs, count).map((pending) => {
     const { id, deliveredMs, deliveries } = pending;
     const shown = entryReply(id, group.stream.entry(id) as Uint8Array);
-    group.assign(id, group.seenConsumer(name, view.nowMs), view.nowMs, oneMoreDelivery(deliveries), pending);
+    group.assign(id, group.activeConsumer(name, view.nowMs), view.nowMs, oneMoreDelivery(deliveries), pending);
     return [...shown, Math.max(view.nowMs - deliveredMs, 0), shownDeliveries(deliveries)];
   });
 }
@@ -262,7 +288,7 @@ function deliver(view: View, group: Group, name: Uint8Array, count: number, opti
     return entries.length < count;
   });
   if (entries.length === 0) return entries;
-  const consumer = group.seenConsumer(name, view.nowMs);
+  const consumer = options.noAck ? group.seenConsumer(name, view.nowMs) : group.activeConsumer(name, view.nowMs);
   for (const id of delivered) {
     moveOn(group, id);
     if (!options.noAck) group.assign(id, consumer, view.nowMs, 1, group.pendingAt(id));

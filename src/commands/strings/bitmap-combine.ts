@@ -14,7 +14,7 @@ import { bitmapCommand, bitmapDoc } from './bitmap-row.ts';
 import { inTicks } from '../collections/long-store.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { stores } from '../events.ts';
+import { overwrites } from '../events.ts';
 import { optionName, syntaxError } from '../options.ts';
 import type { Reply } from '../reply.ts';
 import { inOneGo, type Sliced } from '../sliced.ts';
@@ -27,7 +27,7 @@ export const bitCombineCommands: readonly Command[] = [
     name: 'bitop',
     syntax: 'operation destkey:k key...',
     keyFlags: ['OW update', 'RO access'],
-    events: stores('$', 'set'),
+    events: overwrites('$', 'set'),
     arity: -4,
     flags: ['write', 'denyoom'],
     keys: { first: 2, last: -1, step: 1 },

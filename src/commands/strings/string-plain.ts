@@ -10,7 +10,7 @@ import { comparisonHolds } from './string-compare.ts';
 import { deadlineOfOptions, stringOptions, type StringOptions } from './string-options.ts';
 import { rowAt, setUnlessPast, stringCommand, stringDoc, stringRowAt } from './string-row.ts';
 import { setArgument, stringReply, writeAhead } from './string-whole.ts';
-import { stores } from '../events.ts';
+import { overwrites, stores } from '../events.ts';
 import { getsAndExpires, setWithDeadline } from './string-events.ts';
 import { EXPIRATION } from '../syntax-words.ts';
 import { hasWord } from '../key-flags.ts';
@@ -68,7 +68,7 @@ export const plainStringCommands: readonly Command[] = [
     name: 'getset',
     tellsMisses: true,
     syntax: 'key value',
-    events: stores('$', 'set'),
+    events: overwrites('$', 'set'),
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
@@ -80,7 +80,7 @@ export const plainStringCommands: readonly Command[] = [
     name: 'setnx',
     syntax: 'key value',
     keyFlags: 'OW insert',
-    events: stores('$', 'set'),
+    events: overwrites('$', 'set'),
     arity: 3,
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',

@@ -5,16 +5,19 @@ import type { Client } from '../client.ts';
 import { clientLine, type ListingServer } from '../client-list.ts';
 import type { Config } from '../../config/config.ts';
 import { DecimalReply, MapReply, type Reply } from '../../commands/reply.ts';
+import { reportsAtLeast } from '../../commands/reported-version.ts';
 
 /** After this time a repetition gets an entry of its own. */
 const SAME_MS = 60_000;
 
 interface Entry {
+  readonly id: number;
   count: number;
   readonly reason: Denial['reason'] | 'auth';
   readonly context: 'toplevel' | 'multi' | 'lua';
   readonly object: string;
   readonly username: string;
+  readonly createdMs: number;
   atMs: number;
   client: string;
 }
@@ -26,6 +29,7 @@ interface LoggingServer extends ListingServer {
 
 export class AclLog {
   private entries: Entry[] = [];
+  private nextId = 0;
   private readonly server: LoggingServer;
 
   constructor(server: LoggingServer) {
@@ -50,10 +54,8 @@ export class AclLog {
       this.entries = [known, ...this.entries.filter((each) => each !== known)];
       return;
     }
-    this.entries = [{ count: 1, ...what, atMs: nowMs, client: line }, ...this.entries].slice(
-      0,
-      this.server.config.get('acllog-max-len'),
-    );
+    const entry = { id: this.nextId++, count: 1, ...what, createdMs: nowMs, atMs: nowMs, client: line };
+    this.entries = [entry, ...this.entries].slice(0, this.server.config.get('acllog-max-len'));
   }
 
   reset(): void {
@@ -61,17 +63,28 @@ export class AclLog {
   }
 
   list(count: number, nowMs: number): Reply {
-    return this.entries.slice(0, count).map(
-      (each) =>
-        new MapReply([
-          ['count', each.count],
-          ['reason', each.reason],
-          ['context', each.context],
-          ['object', each.object],
-          ['username', each.username],
-          ['age-seconds', new DecimalReply(String((nowMs - each.atMs) / 1000))],
-          ['client-info', each.client],
-        ]),
-    );
+    return this.entries
+      .slice(0, count)
+      .map(
+        (each) =>
+          new MapReply([
+            ['count', each.count],
+            ['reason', each.reason],
+            ['context', each.context],
+            ['object', each.object],
+            ['username', each.username],
+            ['age-seconds', new DecimalReply(String((nowMs - each.atMs) / 1000))],
+            ['client-info', each.client],
+            ...(reportsAtLeast(this.server, 7, 2) ? identityOf(each) : []),
+          ]),
+      );
   }
+}
+
+function identityOf({ id, createdMs, atMs }: Entry): [string, Reply][] {
+  return [
+    ['entry-id', id],
+    ['timestamp-created', createdMs],
+    ['timestamp-last-updated', atMs],
+  ];
 }

@@ -6,8 +6,9 @@ import type { CommandRow } from '../../commands/command.ts';
 import type { EventLetter, PutEvent, TouchedRow } from '../../commands/events.ts';
 import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { TopicKind } from './pubsub-topics.ts';
+import { memberCopy } from '../../commands/collections/member-key.ts';
 
-/** Event classes, and the two kinds of channels, as bits. The letters are those of `notify-keyspace-events`. */
+/** Event classes, and the kinds of channels, as bits. The letters are those of `notify-keyspace-events`. */
 export const eventClass = {
   g: 1,
   $: 2,
@@ -24,7 +25,20 @@ export const eventClass = {
   K: 4096,
   E: 8192,
   a: 16_384,
-} as const satisfies Readonly<Record<EventLetter | 'K' | 'E', number>>;
+  o: 32_768,
+  c: 65_536,
+  S: 131_072,
+  T: 262_144,
+  I: 524_288,
+  V: 1_048_576,
+} as const satisfies Readonly<Record<EventLetter | 'K' | 'E' | 'S' | 'T' | 'I' | 'V', number>>;
+
+/** The kinds of channels whose messages name the fields of a hash. */
+export const FIELD_CHANNELS = eventClass.S | eventClass.T | eventClass.I | eventClass.V;
+export const CHANNELS = eventClass.K | eventClass.E | FIELD_CHANNELS;
+
+/** The classes that accompany the event of a command which replaces a value. */
+export const OVERWRITES = eventClass.o | eventClass.c;
 
 /** The classes that `A` includes. */
 const LETTERS_OF_A = 'g$lshzxetda';
@@ -33,7 +47,7 @@ const LETTERS_OF_A = 'g$lshzxetda';
 export function eventMask(letters: string): number {
   let mask = 0;
   for (const letter of letters.replace('A', LETTERS_OF_A)) mask |= eventClass[letter as keyof typeof eventClass];
-  return (mask & (eventClass.K | eventClass.E)) === 0 ? 0 : mask;
+  return (mask & CHANNELS) === 0 ? 0 : mask;
 }
 
 /** Something that others learn of once the command's changes are committed. */
@@ -54,6 +68,8 @@ export interface KeyNote {
   readonly key: Uint8Array;
   /** Logical. */
   readonly database: number;
+  /** Copies of the names of the fields that have changed in a hash. */
+  readonly fields?: readonly Uint8Array[];
 }
 
 export const NO_NOTES: readonly Note[] = [];
@@ -63,21 +79,24 @@ export function isPublication(note: Note): note is Publication {
 }
 
 /**
- * Adds the events of a command that has changed these rows, in the order of their look-ups.
+ * Adds the events of a command that has changed these rows, in the order of their look-ups. Fields and overwrites are
+ * added only if `mask` asks for them, because notes may be sent to other nodes.
  */
 export function addNotes(
   notes: Note[],
   command: CommandRow,
   args: Args,
   touched: readonly TouchedRow[],
-  nowMs: number,
+  { nowMs, mask }: { nowMs: number; mask: number },
 ): void {
-  const put: PutEvent = (letter, event, { row, database }) => {
-    notes.push({ letter, event, database, key: keyOfHead(row.head.subarray(0, row.headLength)) });
+  const put: PutEvent = (letter, event, { row, database }, fields) => {
+    if ((eventClass[letter] & OVERWRITES & ~mask) !== 0) return;
+    const note = { letter, event, database, key: keyOfHead(row.head.subarray(0, row.headLength)) };
+    notes.push(fields === undefined || (mask & FIELD_CHANNELS) === 0 ? note : { ...note, fields: fields() });
   };
   for (const one of touched) {
     if (one.wasExpired) put('x', 'expired', one);
-    if (one.hasLostFields) put('h', 'hexpired', one);
+    if (one.lostFields.length > 0) put('h', 'hexpired', one, () => one.lostFields.map(memberCopy));
     if (one.row.live && !one.wasLive) put('n', 'new', one);
   }
   command.events?.(touched, args, put, nowMs);

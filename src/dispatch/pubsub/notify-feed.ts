@@ -20,18 +20,30 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand } from '../client.ts';
-import { addNotes, eventClass, eventMask, type KeyNote, type Note, type Publication } from './notify-events.ts';
+import {
+  addNotes,
+  CHANNELS,
+  eventClass,
+  eventMask,
+  type KeyNote,
+  type Note,
+  type Publication,
+} from './notify-events.ts';
 import type { TouchedRow } from '../../commands/events.ts';
 import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { PubSubFeed } from './pubsub-feed.ts';
 import { topicKind } from './pubsub-topics.ts';
 import { Emitter } from '../../util/emitter.ts';
+import { memberCopy } from '../../commands/collections/member-key.ts';
+import { type RowType, shownType } from '../../keyspace/rows/head.ts';
+import { tellFields } from './notify-fields.ts';
 
 /** A row before one of the commands of an EXEC. */
 interface RowBefore {
   /** -1 if the row was unchanged. */
   readonly changes: number;
   readonly isLive: boolean;
+  readonly type: RowType;
   readonly expiresAtMs: number;
   /** What was staged in its elements, and how many ranges were deleted. */
   readonly staged: number;
@@ -70,7 +82,7 @@ export class NotifyFeed {
 
   /** Whether anybody asks for other events than those of expired and evicted keys. */
   get isOnForCommands(): boolean {
-    return (this.mask & ~(eventClass.K | eventClass.E | eventClass.x | eventClass.e)) !== 0;
+    return (this.mask & ~(CHANNELS | eventClass.x | eventClass.e)) !== 0;
   }
 
   /** Whether anybody asks for events and listens. */
@@ -100,6 +112,7 @@ export class NotifyFeed {
       before.set(row, {
         changes: row.dirty ? row.changes : -1,
         isLive: row.live,
+        type: row.type,
         expiresAtMs: row.expiresAtMs,
         staged: staged.length,
         lastDropped: dropped.at(-1),
@@ -126,16 +139,18 @@ export class NotifyFeed {
           wasLive,
           hadDeadline: wasLive && (known?.expiresAtMs ?? row.before.expiresAtMs) !== 0,
           wasExpired,
-          hasLostFields: row.hasLostFields,
+          typeBefore: known?.type ?? shownType(row.before.type),
+          lostFields: row.lostFields ?? NONE,
+          affectedFields: row.affectedFields ?? NONE,
           changes: known === undefined ? staged : staged.slice(known.staged),
           hasDropped: dropped.length > 0 && dropped.at(-1) !== known?.lastDropped,
         });
         row.isExpiryNoted = true;
-        row.hasLostFields = false;
+        row.lostFields = row.affectedFields = undefined;
       }
       if (!wasLive) this.collectMiss(view, command, row);
     }
-    if (touched.length > 0) addNotes(this.notes, command, args, touched, view.expiryMs);
+    if (touched.length > 0) addNotes(this.notes, command, args, touched, { nowMs: view.expiryMs, mask: this.mask });
   }
 
   /** Puts back what was collected before the command was paused. */
@@ -176,11 +191,11 @@ export class NotifyFeed {
     this.tell({ letter: 'e', event: 'evicted', key: keyOfHead(head), database });
   }
 
-  /** Fields of a hash were past their deadline and have been deleted; `isGone`: the hash has none left. */
-  expiredFields(keyspace: Keyspace, head: Uint8Array, isGone: boolean): void {
+  /** The fields with these keys were past their deadline and have been deleted; `isGone`: the hash has none left. */
+  expiredFields(keyspace: Keyspace, head: Uint8Array, fields: readonly Uint8Array[], isGone: boolean): void {
     if (!this.isActive) return;
     const about = { key: keyOfHead(head), database: keyspace.logicalDatabase(databaseOfHead(head)) };
-    this.tell({ letter: 'h', event: 'hexpired', ...about });
+    this.tell({ letter: 'h', event: 'hexpired', fields: fields.map(memberCopy), ...about });
     if (isGone) this.tell({ letter: 'g', event: 'del', ...about });
   }
 
@@ -191,7 +206,8 @@ export class NotifyFeed {
     this.notes.push({ letter: 'm', event: 'keymiss', key, database: logicalOf(view, row) });
   }
 
-  private tell({ letter, event, key, database }: KeyNote): void {
+  private tell(note: KeyNote): void {
+    const { letter, event, key, database } = note;
     const { mask } = this;
     if ((mask & eventClass[letter]) === 0) return;
     const name = Buffer.from(event);
@@ -201,6 +217,7 @@ export class NotifyFeed {
     if ((mask & eventClass.E) !== 0) {
       this.deliver(Buffer.from(`__keyevent@${database}__:${event}`), key);
     }
+    tellFields(note, mask, (channel, message) => this.deliver(channel, message));
   }
 
   private deliver(channel: Uint8Array, message: Uint8Array): void {

@@ -241,7 +241,7 @@ export class TrackingFeed {
     const target = tracking.redirect === 0 ? client : this.all.get(tracking.redirect);
     // After QUIT the socket may still be open, but nothing more is sent on it.
     if (target === undefined || (tracking.redirect !== 0 && !target.connection.isOpen)) reportBroken(client, tracking);
-    else if (target !== client || target.protocol === 3) this.deliver(target, keys, isOwn);
+    else if (tracking.redirect !== 0 || target.protocol === 3) this.deliver(target, keys, isOwn);
   }
 
   deliver(target: Client, keys: InvalidKeys, isOwn = false): void {

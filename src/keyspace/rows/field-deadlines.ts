@@ -62,8 +62,8 @@ export function setFieldDeadline(elements: Elements, key: Uint8Array, deadlineMs
   return old !== 0;
 }
 
-/** Removes up to `most` fields past their deadline, the earliest first; returns how many. Throws `Miss`. */
-export function removeDueFields(elements: Elements, nowMs: number, most: number): number {
+/** Removes up to `most` fields past their deadline, the earliest first; returns their keys. Throws `Miss`. */
+export function removeDueFields(elements: Elements, nowMs: number, most: number): Uint8Array[] {
   const due: Uint8Array[] = [];
   elements.each(DUE, { upper: stampBytes(nowMs + 1) }, (key) => due.push(key.slice()) < most);
   for (const key of due) {
@@ -73,7 +73,7 @@ export function removeDueFields(elements: Elements, nowMs: number, most: number)
     elements.drop(ELEMENT, field);
   }
   if (due.length > 0) tidyDeadlines(elements);
-  return due.length;
+  return due.map((key) => key.subarray(STAMP_BYTES));
 }
 
 /** Sets meta to the earliest deadline. Throws `Miss`. */

@@ -76,7 +76,7 @@ export class Keyspace {
   /** Called with the physical key of each row that the sweeper has expired. */
   readonly onExpired = new Emitter<[head: Uint8Array]>();
   /** Called for each hash from which expired fields were removed. `isGone` is true if no field is left. */
-  readonly onExpiredFields = new Emitter<[head: Uint8Array, isGone: boolean]>();
+  readonly onExpiredFields = new Emitter<[head: Uint8Array, fields: readonly Uint8Array[], isGone: boolean]>();
   /** Changes since the start: rdb_changes_since_last_save in INFO. */
   changes = 0;
   /** The stamp of the rows that the last commit has written. */

@@ -28,7 +28,7 @@ interface ExpiringKeyspace {
   /** By head key: rows that a long change holds. */
   readonly held: ReadonlyMap<string, unknown>;
   expiredFields: number;
-  readonly onExpiredFields: Emitter<[head: Uint8Array, isGone: boolean]>;
+  readonly onExpiredFields: Emitter<[head: Uint8Array, fields: readonly Uint8Array[], isGone: boolean]>;
   newView(): View;
   logicalDatabase(physical: number): number;
   commit(view: View): number;
@@ -91,8 +91,8 @@ export class LocalExpiry {
     const dueMs = earliestDeadline(elements.meta);
     view.removeIfEmpty(row);
     keyspace.commit(view);
-    keyspace.expiredFields += removed;
-    if (removed > 0) keyspace.onExpiredFields.emit(key, !row.live);
+    keyspace.expiredFields += removed.length;
+    if (removed.length > 0) keyspace.onExpiredFields.emit(key, removed, !row.live);
     return dueMs !== 0 && dueMs <= nowMs;
   }
 }

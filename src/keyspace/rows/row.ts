@@ -38,8 +38,10 @@ export class Row {
   expired = false;
   /** Whether the `expired` event has already been recorded. Several commands may share a view. */
   isExpiryNoted = false;
-  /** Whether the view has removed expired fields of this hash, and has not recorded a keyspace event for that yet. */
-  hasLostFields = false;
+  /** The keys of the expired fields that the view has removed from this hash, until a keyspace event records them. */
+  lostFields: readonly Uint8Array[] | undefined = undefined;
+  /** The same for the fields that a command has deleted, or whose deadlines it has set or removed. */
+  affectedFields: Uint8Array[] | undefined = undefined;
   /** The stored head is under a flush marker, so readers never see it. */
   flushed = false;
   /** Never PIECED_STRING; see `storedType`. */
@@ -79,7 +81,8 @@ export class Row {
     this.live = false;
     this.expired = false;
     this.isExpiryNoted = false;
-    this.hasLostFields = false;
+    this.lostFields = undefined;
+    this.affectedFields = undefined;
     this.flushed = false;
     this.type = rowType.DELETED;
     this.expiresAtMs = 0;

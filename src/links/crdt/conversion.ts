@@ -92,7 +92,7 @@ export function finishAdoption(linked: LinkedRow): void {
   if (header.adoptedAt === 0) return;
   if (elements.meta.length > 0) {
     // The fields that are due were never sent, so they need no cuts.
-    linked.totalOf(elementKind.FIELD).count -= removeDueFields(elements, view.expiryMs, Infinity);
+    linked.totalOf(elementKind.FIELD).count -= removeDueFields(elements, view.expiryMs, Infinity).length;
     for (const tag of [DEADLINE, DUE]) dropTag(elements, tag);
   }
   linked.adopt(ADOPTED_BY_A_WRITE);

@@ -30,6 +30,7 @@ import { OK, type Reply } from '../../commands/reply.ts';
 import { isReleased, openForLink, release } from './conversion.ts';
 import { tidy } from './garbage.ts';
 import { type Conflict, confirmPart, markWhole, mergePart, readPart } from './parts.ts';
+import { memberCopy } from '../../commands/collections/member-key.ts';
 
 /** The reply of KV.LINKREAD for a row whose policy has been removed. Any write to it removes its marks. */
 export const RELEASED = 0;
@@ -59,7 +60,11 @@ const mergeEvents: EventRule = (touched, _args, put) => {
     if (events === undefined) {
       if (wasLive) put('g', 'del', one);
     } else if (changes.length === 0 && wasLive) put('g', row.expiresAtMs === 0 ? 'persist' : 'expire', one);
-    else put(events[0], !wasLive || changes.some(({ value }) => value !== undefined) ? events[1] : events[2], one);
+    else {
+      const hasAdded = !wasLive || changes.some(({ value }) => value !== undefined);
+      const fields = row.type === rowType.HASH ? () => changes.map(({ key }) => memberCopy(key)) : undefined;
+      put(events[0], hasAdded ? events[1] : events[2], one, fields);
+    }
   }
 };
 

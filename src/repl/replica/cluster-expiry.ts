@@ -75,7 +75,7 @@ export interface ClusterExpiryOptions {
   /** Called after this node has deleted an expired key. */
   onExpired(row: RowName): void;
   /** Called after this node has removed expired hash fields. `isGone` is true if the hash had no other fields. */
-  onExpiredFields(row: RowName, fields: number, isGone: boolean): void;
+  onExpiredFields(row: RowName, fields: readonly Uint8Array[], isGone: boolean): void;
 }
 
 export class ClusterExpiry {
@@ -103,7 +103,7 @@ export class ClusterExpiry {
       let left: WithoutDueFields | undefined;
       const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
       return this.expire(latin1(key), options.change, expire, (row) => {
-        if (left !== undefined && left.removed > 0) options.onExpiredFields(row, left.removed, left.isGone);
+        if (left !== undefined && left.removed.length > 0) options.onExpiredFields(row, left.removed, left.isGone);
       });
     };
     const more = await this.rows.sweep(options.nowMs(), mayWrite, endRow, most);
@@ -159,7 +159,7 @@ function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8
 
 interface WithoutDueFields {
   readonly state: Uint8Array;
-  readonly removed: number;
+  readonly removed: readonly Uint8Array[];
   readonly isGone: boolean;
 }
 

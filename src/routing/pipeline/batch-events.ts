@@ -4,6 +4,7 @@
  *
  * ```
  * BATCH_EVENTS   u32 events, each: u8 class letter | u8 length, name | u16 database | u32 length, key
+ *                  if the letter has the bit HAS_FIELDS: u32 fields, each: u32 length, name
  * ```
  */
 
@@ -14,10 +15,19 @@ import { slotOf } from '../../schema/slot.ts';
 import type { EventLetter } from '../../commands/events.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { copyOf } from '../../util/bytes.ts';
-import { eventClass, type KeyNote, type Note } from '../../dispatch/pubsub/notify-events.ts';
+import { eventClass, type KeyNote, type Note, OVERWRITES } from '../../dispatch/pubsub/notify-events.ts';
 import type { RunDeps } from '../client-command.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
+
+const HAS_FIELDS = 0x80;
+
+/** Returns what a node without the capability `field-events` can read of the events. */
+export function plainEvents(events: readonly KeyNote[]): readonly KeyNote[] {
+  return events
+    .filter(({ letter }) => (eventClass[letter] & OVERWRITES) === 0)
+    .map(({ letter, event, database, key }) => ({ letter, event, database, key }));
+}
 
 /** Whether the note reports a change of a key. A miss is published at the client's node. */
 export function isChangeEvent(note: Note): note is KeyNote {
@@ -37,7 +47,11 @@ export function publishEvents(deps: RunDeps, proposer: BatchProposer, notes: rea
   let left = others.size;
   if (left === 0) done();
   for (const [to, events] of others) {
-    proposer.askUnlessLate(to, busMethod.BATCH_EVENTS, writeEvents(new ByteWriter(), events).written(), () => {
+    const request = writeEvents(
+      new ByteWriter(),
+      deps.view.supports(to, 'field-events') ? events : plainEvents(events),
+    );
+    proposer.askUnlessLate(to, busMethod.BATCH_EVENTS, request.written(), () => {
       if (--left === 0) done();
     });
   }
@@ -45,8 +59,13 @@ export function publishEvents(deps: RunDeps, proposer: BatchProposer, notes: rea
 
 export function writeEvents(out: ByteWriter, events: readonly KeyNote[]): ByteWriter {
   out.u32(events.length);
-  for (const { letter, event, database, key } of events)
-    out.u8(letter.charCodeAt(0)).text(event).u16(database).block(key);
+  for (const { letter, event, database, key, fields } of events) {
+    out.u8(letter.charCodeAt(0) | (fields === undefined ? 0 : HAS_FIELDS));
+    out.text(event).u16(database).block(key);
+    if (fields === undefined) continue;
+    out.u32(fields.length);
+    for (const field of fields) out.block(field);
+  }
   return out;
 }
 
@@ -54,11 +73,19 @@ export function writeEvents(out: ByteWriter, events: readonly KeyNote[]): ByteWr
 export function readEvents(from: ByteReader): KeyNote[] {
   const events: KeyNote[] = [];
   for (let left = from.u32(); left > 0; left--) {
-    const letter = String.fromCharCode(from.u8());
+    const code = from.u8();
+    const letter = String.fromCharCode(code & ~HAS_FIELDS);
     if (!(letter in eventClass)) throw new DamagedError('keyspace event has an unknown class');
-    events.push({ letter: letter as EventLetter, event: from.text(), database: from.u16(), key: copyOf(from.block()) });
+    const note = { letter: letter as EventLetter, event: from.text(), database: from.u16(), key: copyOf(from.block()) };
+    events.push((code & HAS_FIELDS) === 0 ? note : { ...note, fields: readFields(from) });
   }
   return events;
+}
+
+function readFields(from: ByteReader): Uint8Array[] {
+  const fields: Uint8Array[] = [];
+  for (let left = from.u32(); left > 0; left--) fields.push(copyOf(from.block()));
+  return fields;
 }
 
 export const BATCH_EVENTS = method({

@@ -26,7 +26,7 @@ import type { ClientContext, DataServer } from '../../dispatch/client.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
 import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
 import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
-import { readEvents, writeEvents } from './batch-events.ts';
+import { plainEvents, readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
@@ -101,6 +101,8 @@ export interface EvaluateDeps {
   readonly table: CommandTable<ClientContext>;
   readonly coordinator: Pick<Coordinator, 'held' | 'nowMs'>;
   readonly runner: CommandRunner;
+  /** Whether the node that asks has the capability `field-events`. */
+  readonly readsFields: boolean;
 }
 
 interface EvaluatedRow extends RunRow {
@@ -152,7 +154,7 @@ function readStep(
 }
 
 async function runAll(
-  { server, coordinator, runner }: EvaluateDeps,
+  { server, coordinator, runner, readsFields }: EvaluateDeps,
   runs: ReadonlyMap<CommandRun<EvaluatedRow>, 2 | 3>,
   rows: readonly EvaluatedRow[],
 ): Promise<Uint8Array> {
@@ -191,7 +193,7 @@ async function runAll(
     if (obstacle !== undefined) continue;
     out.u8(Number(run.hasChanged)).u8(run.keyspaceHits).u8(run.keyspaceMisses).u32(run.workUs);
     const events = run.notes.filter((note) => 'event' in note);
-    writeReplyValue(writeEvents(out, events), run.reply);
+    writeReplyValue(writeEvents(out, readsFields ? events : plainEvents(events)), run.reply);
   }
   for (const { before, state } of rows) out.block(state === before ? EMPTY : (state ?? EMPTY));
   return out.written();

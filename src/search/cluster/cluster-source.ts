@@ -156,6 +156,7 @@ function addFigures(a: IndexFigures, b: IndexFigures): IndexFigures {
     documents: a.documents + b.documents,
     failures: a.failures + b.failures,
     lastFailure: a.lastFailure ?? b.lastFailure,
+    attributeFailures: [...(a.attributeFailures ?? []), ...(b.attributeFailures ?? [])],
     entries: a.entries + b.entries,
     slots: a.slots + b.slots,
     builtSlots: a.builtSlots + b.builtSlots,

@@ -12,8 +12,12 @@ import { type Attribute, attributeNamed, type IndexDefinition } from '../query/d
 import { bulk, type Call, ftRow, indexNamed, labeled, type SearchCommand } from './ft-row.ts';
 import { BulksReply } from '../../commands/collections/bulks-reply.ts';
 import { sortSliced } from '../../commands/keys/sort-sliced.ts';
+import type { AttributeFailures, KeyFailure } from '../index/failure-log.ts';
 
 type Entry = readonly [label: string, value: Reply];
+
+/** The average of nothing. */
+const NO_AVERAGE = new DecimalReply('nan');
 
 function word(text: string): Reply {
   return new SimpleString(text);
@@ -35,7 +39,8 @@ function optional(label: string, text: ByteText | undefined): Entry[] {
 function* info(call: Call): Sliced<Reply> {
   const index = yield* indexNamed(call, UNKNOWN_INDEX);
   const { definition } = index;
-  const { documents, entries, failures, lastFailure, slots, builtSlots } = yield* call.searches.info(call, index);
+  const figures = yield* call.searches.info(call, index);
+  const { documents, entries, failures, lastFailure, attributeFailures = [], slots, builtSlots } = figures;
   const cursors = call.searches.cursors.counts(index.id);
   const stopWords: Entry[] =
     definition.stopWords === undefined ? [] : [['stopwords_list', definition.stopWords.map(bulk)]];
@@ -52,8 +57,11 @@ function* info(call: Call): Sliced<Reply> {
     ['total_inverted_index_blocks', 0],
     ...zeros('offset_vectors_sz_mb doc_table_size_mb sortable_values_size_mb key_table_size_mb'),
     ...zeros('tag_overhead_sz_mb text_overhead_sz_mb total_index_memory_sz_mb geoshapes_sz_mb'),
-    ['records_per_doc_avg', documents === 0 ? new DecimalReply('nan') : decimal(entries / documents)],
-    ...zeros('bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg'),
+    ['records_per_doc_avg', documents === 0 ? NO_AVERAGE : decimal(entries / documents)],
+    ...zeros(
+      'bytes_per_record_avg offsets_per_term_avg offset_bits_per_record_avg',
+      documents === 0 ? NO_AVERAGE : decimal(0),
+    ),
     ['hash_indexing_failures', failures],
     ...zeros('total_indexing_time'),
     ['indexing', builtSlots < slots ? 1 : 0],
@@ -62,8 +70,9 @@ function* info(call: Call): Sliced<Reply> {
     [
       'gc_stats',
       labeled([
-        ...zeros('bytes_collected total_ms_run total_cycles average_cycle_time_ms last_run_time_ms'),
-        ...zeros('gc_numeric_trees_missed gc_blocks_denied'),
+        ...zeros('bytes_collected total_ms_run total_cycles'),
+        ['average_cycle_time_ms', NO_AVERAGE],
+        ...zeros('last_run_time_ms gc_numeric_trees_missed gc_blocks_denied'),
       ]),
     ],
     [
@@ -77,17 +86,23 @@ function* info(call: Call): Sliced<Reply> {
     ],
     ...stopWords,
     ['dialect_stats', labeled(zeros('dialect_1 dialect_2 dialect_3 dialect_4', 0))],
-    [
-      'Index Errors',
-      labeled([
-        ['indexing failures', failures],
-        ['last indexing error', bulk(lastFailure?.reason ?? 'N/A')],
-        ['last indexing error key', bulk(lastFailure?.key ?? 'N/A')],
-        ['background indexing status', word('OK')],
-      ]),
-    ],
-    ['field statistics', definition.attributes.map((attribute) => labeled(namesOf(attribute)))],
+    ['Index Errors', labeled([...errorsOf(failures, lastFailure), ['background indexing status', word('OK')]])],
+    ['field statistics', definition.attributes.map((each, at) => statisticsReply(each, at, attributeFailures))],
   ]);
+}
+
+function errorsOf(count: number, last: KeyFailure | undefined): Entry[] {
+  return [
+    ['indexing failures', count],
+    ['last indexing error', bulk(last?.reason ?? 'N/A')],
+    ['last indexing error key', bulk(last?.key ?? 'N/A')],
+  ];
+}
+
+function statisticsReply(attribute: Attribute, position: number, failures: readonly AttributeFailures[]): Reply {
+  const own = failures.filter((each) => each.attribute === position);
+  const count = own.reduce((sum, each) => sum + each.count, 0);
+  return labeled([...namesOf(attribute), ['Index Errors', labeled(errorsOf(count, own[0]?.last))]]);
 }
 
 function definitionReply(definition: IndexDefinition): Reply {

@@ -24,7 +24,7 @@ import { compileProjection, type Projection, type Tuple } from '../query/project
 
 function indexedOf(definition: IndexDefinition, key: ByteText, read: Read, dueMs: number): Indexed {
   const record = encodeTerms(definition, key, read, dueMs);
-  if (read instanceof IndexingFailure) return { record, document: undefined, failure: read.reason };
+  if (read instanceof IndexingFailure) return { record, document: undefined, failure: read };
   if (read?.values.some((value) => value?.type === 'VECTOR') !== true) {
     return { record, document: undefined, failure: undefined };
   }

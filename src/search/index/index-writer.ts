@@ -48,7 +48,7 @@ export function changeOf(
   stamp: number,
 ): IndexChange {
   const { record, document, failure } = indexed;
-  if (failure !== undefined) index.lastFailure = { key, reason: failure };
+  if (failure !== undefined) index.failureLog.add(key, failure);
   return { key, before, after: record, document, stamp };
 }
 

@@ -189,9 +189,10 @@ export class LocalIndexes implements IndexHook {
 
   figures(definition: IndexDefinition, buckets?: Buckets): IndexFigures {
     const [index] = indexesFor(this.stored, definition);
-    const figures = { documents: 0, failures: 0, entries: 0, slots: 0, builtSlots: 0, lastFailure: index?.lastFailure };
+    const figures = { documents: 0, failures: 0, entries: 0, slots: 0, builtSlots: 0 };
+    const isAsked = (slot: number): boolean => buckets?.ofSlot[slot] !== NOT_ASKED;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (buckets?.ofSlot[slot] === NOT_ASKED) continue;
+      if (!isAsked(slot)) continue;
       figures.slots++;
       if (index === undefined) continue;
       if (index.isBuilt(slot)) figures.builtSlots++;
@@ -199,7 +200,8 @@ export class LocalIndexes implements IndexHook {
       figures.failures += index.totals.of(slot, total.FAILURES);
       figures.entries += index.totals.of(slot, total.ENTRIES);
     }
-    return figures;
+    const log = index?.failureLog;
+    return { ...figures, lastFailure: log?.last, attributeFailures: log?.byAttribute(isAsked) ?? [] };
   }
 
   beginBatch(): void {

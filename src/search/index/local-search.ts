@@ -4,6 +4,7 @@ import type { ByteText } from '../../util/byte-text.ts';
 import type { IndexDefinition } from '../query/definition.ts';
 import type { Ranked, Search, Statistics } from '../query/search.ts';
 import type { Buckets } from '../../keyspace/rows/buckets.ts';
+import type { AttributeFailures, KeyFailure } from './failure-log.ts';
 
 export interface IdentifiedIndex {
   /** It is never reused, and always stands for the same definition. */
@@ -68,7 +69,9 @@ export interface IndexFigures {
   /** Keys that are not in the index because a value does not fit its attribute. */
   readonly failures: number;
   /** The latest such key since this process started. */
-  readonly lastFailure: { readonly key: ByteText; readonly reason: string } | undefined;
+  readonly lastFailure: KeyFailure | undefined;
+  /** The failures since this process started. An attribute may be listed once for each replica. Earlier releases send none. */
+  readonly attributeFailures?: readonly AttributeFailures[];
   /** The number of entries. */
   readonly entries: number;
   /** The number of asked slots, and how many of them are built. The backfill is complete when the two are equal. */

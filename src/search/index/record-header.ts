@@ -9,7 +9,7 @@
  */
 
 import { readU32, writeU32 } from '../../util/big-endian.ts';
-import type { Document } from '../query/document.ts';
+import type { Document, IndexingFailure } from '../query/document.ts';
 import { type Bytes, copyInto } from '../../util/bytes.ts';
 
 export const termsKind = { OTHER: 0, DOCUMENT: 1, FAILURE: 2 } as const;
@@ -28,7 +28,7 @@ export interface Indexed {
   /** For entries: the document with only its vectors, which are not in the record. */
   readonly document: Document | undefined;
   /** Why the value does not fit the index. */
-  readonly failure: string | undefined;
+  readonly failure: IndexingFailure | undefined;
 }
 
 export const NOT_INDEXED: Indexed = { record: undefined, document: undefined, failure: undefined };

@@ -17,13 +17,14 @@ import { type Batch, lookup, type Store } from '../../engine/store.ts';
 import type { ByteText } from '../../util/byte-text.ts';
 import { type CoveredRows, coveredRowsOf } from './covered-rows.ts';
 import { kindOfRecord, RECORD_KEY_AT, recordKey, recordKind, slotOfRecord } from './index-keys.ts';
-import type { IdentifiedIndex, IndexFigures } from './local-search.ts';
+import type { IdentifiedIndex } from './local-search.ts';
 import { SlotTotals } from './slot-totals.ts';
 import { analysisTask } from './segments/analysis.ts';
 import { type SegmentHost, SegmentSet } from './segments/segment-set.ts';
 import type { DocumentTask } from './document-job.ts';
 import { termsTask } from './document-tasks.ts';
 import type { Indexed } from './record-header.ts';
+import { FailureLog } from './failure-log.ts';
 
 /** Where the backfill stopped within a slot. It first checks the slot's terms records, and then its rows. */
 export interface Position {
@@ -69,7 +70,7 @@ export class StoredIndex implements Progress {
   firstDueMs = 0;
   /** While a search looks for the first entry under DUE, the earliest deadline written since it began. */
   private newDueMs: number | undefined = undefined;
-  lastFailure: IndexFigures['lastFailure'] = undefined;
+  readonly failureLog = new FailureLog();
   /** The index was dropped, or replaced by an empty one with the same number. */
   isGone = false;
 

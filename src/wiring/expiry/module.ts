@@ -46,8 +46,8 @@ function newClusterExpiry(
       server.keyspace.onExpired.emit(Buffer.from(row, 'latin1'));
     },
     onExpiredFields: (row, fields, isGone) => {
-      server.keyspace.expiredFields += fields;
-      server.keyspace.onExpiredFields.emit(Buffer.from(row, 'latin1'), isGone);
+      server.keyspace.expiredFields += fields.length;
+      server.keyspace.onExpiredFields.emit(Buffer.from(row, 'latin1'), fields, isGone);
     },
   });
   hooks.provide(SWEPT_SLOTS, (slot) => expiry.sweeps(slot));

@@ -92,7 +92,7 @@ void test('the first healthy replica removes fields whose deadline has passed', 
         changeHead: () => assert.fail('no row is due'),
         nowMs,
         onExpired: () => assert.fail('no row is due'),
-        onExpiredFields: (_row, fields, isGone) => void told.push({ fields, isGone }),
+        onExpiredFields: (_row, fields, isGone) => void told.push({ fields: fields.length, isGone }),
       }),
   );
   const sweepAll = async (): Promise<void> => {

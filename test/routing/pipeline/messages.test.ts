@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../../src/util/byte-cur
 import { Args } from '../../../src/commands/args.ts';
 import { rowNameOf } from '../../../src/keyspace/rows/row-namer.ts';
 import type { AnyCommand } from '../../../src/dispatch/client.ts';
-import { readEvents, writeEvents } from '../../../src/routing/pipeline/batch-events.ts';
+import { plainEvents, readEvents, writeEvents } from '../../../src/routing/pipeline/batch-events.ts';
 import {
   ChainItem,
   cutOf,
@@ -81,4 +81,15 @@ void test('keyspace events are decoded as they were encoded', () => {
   const bytes = writeEvents(new ByteWriter(), events).finish();
   assert.deepEqual(readEvents(new ByteReader(bytes)), events);
   assert.throws(() => readEvents(new ByteReader(bytes.with(4, 0))), /unknown class/);
+});
+
+void test('events keep their fields, except for a node that cannot read them', () => {
+  const hset = { letter: 'h', event: 'hset', database: 0, key: Uint8Array.of(1) } as const;
+  const events = [
+    { ...hset, fields: [Uint8Array.of(0, 255), Uint8Array.of()] },
+    { ...hset, letter: 'o', event: 'overwritten' },
+    { ...hset, letter: 'c', event: 'type_changed' },
+  ] as const;
+  assert.deepEqual(readEvents(new ByteReader(writeEvents(new ByteWriter(), events).finish())), events);
+  assert.deepEqual(plainEvents(events), [hset]);
 });

@@ -68,6 +68,18 @@ for (const nodes of [3, 5]) {
     await takes(14, 'writes of several keys', tenfold('MSET x# 1 y# 2', 'INCR x#', 'RENAME x# w#', 'DEL w# y#'));
   });
 
+  scenario(`the events of a batch name the fields of small and large hashes, on ${nodes} nodes`, async (seed) => {
+    const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
+    await repliesTo(stage, 0, tenfold(`HSET large# long ${LONG} old v`));
+    for (let i = 0; i < nodes; i++) await stage.ask(i, 'CONFIG', 'SET', 'notify-keyspace-events', 'Sh');
+    const heard = stage.machines.map((_, i) => sendPipeline(stage, i, [['PSUBSCRIBE', '__subkeyspace*']]));
+    await stage.loop.advance(200);
+    await repliesTo(stage, 0, tenfold('HSET small# a 1 b 2', 'HDEL large# none old'));
+    await stage.loop.advance(200);
+    const count = (message: string): number => heard.flat().filter((each) => each.includes(message)).length;
+    assert.deepEqual([count('hset|1:a,1:b'), count('hdel|3:old')], [10, 10]);
+  });
+
   scenario(`batched commands answer as they do alone, and fail independently, on ${nodes} nodes`, async (seed) => {
     const stage = await Stage.open({ nodes, seed, appendfsync: 'everysec' });
     const commands = randomCommands(seed, ANY_FORMS);

@@ -49,15 +49,14 @@ export function analysisTask(definition: IndexDefinition, dueMs: number): Docume
       try {
         const source = sourceOf(definition, value);
         const read = readDocument(definition, source, value.stamp);
-        if (read === undefined || read instanceof IndexingFailure)
-          return withoutDocument(definition, dueMs, read?.reason);
+        if (read === undefined || read instanceof IndexingFailure) return withoutDocument(definition, dueMs, read);
         return { record: analyze(definition, source, read, dueMs), document: undefined, failure: undefined };
       } catch (thrown) {
         // A replica must accept the write even if it cannot parse what another release has stored.
         return withoutDocument(
           definition,
           dueMs,
-          thrown instanceof JsonError ? thrown.message : failureOf(thrown).reason,
+          thrown instanceof JsonError ? new IndexingFailure(0, thrown.message) : failureOf(thrown),
         );
       }
     },
@@ -65,7 +64,7 @@ export function analysisTask(definition: IndexDefinition, dueMs: number): Docume
 }
 
 /** The analysis of a key that is not a document. It may become one when a field expires. */
-function withoutDocument(definition: IndexDefinition, dueMs: number, failure?: string): Indexed {
+function withoutDocument(definition: IndexDefinition, dueMs: number, failure?: IndexingFailure): Indexed {
   if (failure === undefined && dueMs === 0) return NOT_INDEXED;
   const kind = failure === undefined ? termsKind.OTHER : termsKind.FAILURE;
   return { record: hidden(definition, kind, 0, dueMs), document: undefined, failure };
