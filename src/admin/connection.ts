@@ -3,6 +3,7 @@
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { Client } from '../dispatch/client.ts';
+import { isGuest } from '../dispatch/sentinel-port.ts';
 import { modeFor } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, SYNTAX_ERROR, wrongArity } from '../commands/errors.ts';
@@ -73,7 +74,7 @@ function hello(_view: View, args: Args, { client, server }: ServerContext): Repl
   }
   const options = helloOptions(args);
   if (options.auth !== undefined) authenticate(server, client, options.auth.user, options.auth.password, args.text(0));
-  if (!client.authenticated) throw new CommandError(HELLO_WITHOUT_AUTH);
+  if (!client.authenticated && !isGuest(server.config, client)) throw new CommandError(HELLO_WITHOUT_AUTH);
   if (options.name !== undefined) client.name = options.name;
   client.protocol = protocol;
   client.connection.setProtocol(protocol);

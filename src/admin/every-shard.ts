@@ -63,8 +63,8 @@ export function joining(join: (texts: readonly string[], args: Args) => string):
 const rulesOf = ({ supervisorId }: MachineShard): Rules => ({
   info: {
     ...joining((texts) => sumInfo(texts, supervisorId)),
-    // Each new connection of ioredis sends an INFO, and needs no totals.
-    isLocal: (client, args) => asksFor(args, 'shard') || isReadyCheck(client),
+    // Each new connection of ioredis sends an INFO, and needs no totals. A guest at `sentinel-port` may not see them.
+    isLocal: (client, args) => asksFor(args, 'shard') || isReadyCheck(client) || !client.authenticated,
   },
   'client|list': joining((texts) => texts.join('')),
   'client|kill': COUNTED,

@@ -2,7 +2,8 @@
 
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
-import { isAtSentinelPort, isReadyCheck, sentinelFields } from './sentinel.ts';
+import { isAtSentinelPort, isGuest } from '../dispatch/sentinel-port.ts';
+import { isReadyCheck, sentinelFields } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import type { Client } from '../dispatch/client.ts';
 import { coverageOf } from '../dispatch/cluster/shard.ts';
@@ -89,6 +90,20 @@ function sectionsOf(server: Server): ReadonlyMap<string, Section> {
   return new Map([...SECTIONS, ...ofModules]);
 }
 
+/** What libraries need in order to recognise a Sentinel. The other fields tell of keys, clients and files. */
+const GUEST_FIELDS = ['redis_version', 'redis_mode', 'run_id'];
+
+const GUEST_SECTIONS = new Map<string, Section>([
+  [
+    'server',
+    {
+      title: 'Server',
+      isDefault: true,
+      fields: (server, client) => serverFields(server, client).filter(([name]) => GUEST_FIELDS.includes(name)),
+    },
+  ],
+]);
+
 /** Names of the requested sections. */
 function wanted(args: Args, sections = SECTIONS): ReadonlySet<string> {
   const words = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1).toLowerCase());
@@ -110,7 +125,7 @@ export function asksFor(args: Args, section: string): boolean {
 
 /** The reply of INFO to these arguments. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
-  const sections = sectionsOf(server);
+  const sections = client !== undefined && isGuest(server.config, client) ? GUEST_SECTIONS : sectionsOf(server);
   const names = wanted(args, sections);
   const texts = [...sections]
     .filter(([name]) => names.has(name))
@@ -124,7 +139,7 @@ export function infoOf(server: Server, args: Args, client?: Client): string {
       ]),
     );
   }
-  if (names.has('sentinel') && isAtSentinelPort(server, client)) {
+  if (names.has('sentinel') && isAtSentinelPort(server.config, client)) {
     texts.push(infoText('Sentinel', sentinelFields(server, client)));
   }
   return texts.join('\r\n');

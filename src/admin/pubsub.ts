@@ -4,6 +4,7 @@ import { latin1 } from '../util/bytes.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { asksEveryNode } from '../dispatch/cluster/shard.ts';
+import { MAX_GUEST_SUBSCRIPTIONS } from '../dispatch/sentinel-port.ts';
 import { isStandIn } from '../dispatch/no-connection.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
@@ -26,10 +27,10 @@ function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
     const replies: Reply[] = [];
     for (let i = 1; i < args.count; i++) {
       const name = args.at(i);
-      if ((client.subscriptions?.count ?? 0) >= MAX_SUBSCRIPTIONS) {
+      if ((client.subscriptions?.count ?? 0) >= (client.authenticated ? MAX_SUBSCRIPTIONS : MAX_GUEST_SUBSCRIPTIONS)) {
         throw new CommandError('ERR too many subscriptions on one connection');
       }
-      server.pubsub.topics.subscribe(client, kind, name);
+      server.pubsub.topicsOf(client).subscribe(client, kind, name);
       replies.push(new PushReply([word, name.slice(), client.subscriptions?.countWith(kind) ?? 0]));
     }
     client.noteFeeds();
@@ -45,7 +46,7 @@ function unsubscribeFrom(kind: TopicKind, word: string): ServerCommand['run'] {
         ? Array.from({ length: args.count - 1 }, (_, i) => latin1(args.at(i + 1)))
         : [...(client.subscriptions?.of(kind) ?? [])];
     const replies = names.map((name) => {
-      server.pubsub.topics.unsubscribe(client, kind, name);
+      server.pubsub.topicsOf(client).unsubscribe(client, kind, name);
       return new PushReply([word, textBytes(name), client.subscriptions?.countWith(kind) ?? 0]);
     });
     client.noteFeeds();

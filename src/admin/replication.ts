@@ -10,7 +10,7 @@ import { sleep, messageOf } from '../env/env.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { isAtSentinelPort, sentinelRole } from './sentinel.ts';
+import { sentinelRole } from './sentinel.ts';
 import type { ServerContext } from './server-command.ts';
 import { ADMIN, integerOf, type PlainRow, refusing, syntaxError } from './server-row.ts';
 
@@ -161,7 +161,7 @@ export const replicationRows: readonly PlainRow[] = [
     since: '2.8.12',
     summary: 'Returns the role of this node: master, or replica of the source that it follows.',
     run: (_view, _args, { server, client }) =>
-      isAtSentinelPort(server, client) ? sentinelRole(server) : (server.transfer?.role() ?? ['master', 0, []]),
+      sentinelRole(server, client) ?? server.transfer?.role() ?? ['master', 0, []],
   },
   {
     name: 'replicaof',

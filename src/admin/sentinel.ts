@@ -1,126 +1,90 @@
 /**
- * SENTINEL: for clients that ask a Sentinel where the master is. Every node is a master here, so each connection is sent
- * to one that is reachable; different connections to different ones, and each always to the same as long as it lives.
- *
- * The other nodes are named as its replicas, for applications that read from replicas. When a member is lost, `+switch-master` tells subscribers to ask again.
+ * SENTINEL, for clients that ask a Sentinel where the master is. Every node could be that, but clients take each change of
+ * the answer for a failover, so all nodes name the same one (features/sentinel/).
  */
 
-import { utf8 } from '../util/bytes.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
-import type { Timer } from '../env/env.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
 import { MapReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Client } from '../dispatch/client.ts';
-import { topicKind } from '../dispatch/pubsub/pubsub-topics.ts';
+import { isAtSentinelPort } from '../dispatch/sentinel-port.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import type { InfoFields } from './info-format.ts';
+import { type Place, type Places, placesFor } from './sentinel-places.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { container, plainRow } from './server-row.ts';
 
-interface Place {
-  /** 40 hex digits. */
-  readonly id: string;
-  readonly host: string;
-  readonly port: number;
-  readonly isHealthy: boolean;
-}
+const NO_SUCH_MASTER = 'ERR No such master with that name';
 
-/** All nodes that serve clients of this kind, with addresses that this client can use. */
-function placesFor(server: Server, { connection }: Client): Place[] {
-  const { isTls } = connection.portKind;
-  const topology = server.cluster?.topology;
-  const { local } = connection;
-  const end = local.lastIndexOf(':');
-  if (server.cluster === undefined || topology === undefined || topology.members.length < 2) {
-    // The address by which it has come works, whatever is between; but this may be the port for Sentinel clients.
-    const host = local.slice(0, end).replaceAll(/^\[|\]$/g, '') || '127.0.0.1';
-    const port = isTls ? server.config.get('tls-port') : server.port;
-    return [{ id: server.nodeId, host, port, isHealthy: true }];
-  }
-  return topology.members.map(({ id, identity, host, port }) => {
-    const ports = server.cluster?.portsOf(id);
-    const own = isTls ? ports?.tls : ports?.plain;
-    return { id: identity, host, port: own || port, isHealthy: server.cluster?.isShown(id) === true };
-  });
-}
-
-function chosen(server: Server, client: Client): Place {
-  const places = placesFor(server, client);
-  const healthy = places.filter(({ isHealthy }) => isHealthy);
-  const all = healthy.length === 0 ? places : healthy;
-  return all[client.id % all.length] as Place;
-}
-
-/** The nodes besides this client's master. If none of them is healthy, the master itself serves the reads. */
-function replicasFor(server: Server, client: Client): Place[] {
-  const master = chosen(server, client);
-  const others = placesFor(server, client).filter(({ id }) => id !== master.id);
-  return others.some(({ isHealthy }) => isHealthy) ? others : [...others, master];
-}
-
-function nameOf(server: Server): string {
+function namesOf(server: Server): readonly string[] {
   return server.config.get('sentinel-master-name');
 }
 
 /** Throws as a Sentinel does for a master that it does not know. */
-function checkName(args: Args, server: Server): void {
-  if (args.utf8(2) !== nameOf(server)) throw new CommandError('ERR No such master with that name');
+function placesNamed(args: Args, { server, client }: ServerContext): Places {
+  if (!namesOf(server).includes(args.utf8(2))) throw new CommandError(NO_SUCH_MASTER);
+  return placesFor(server, client);
 }
 
-function masterFields(server: Server, client: Client): Reply {
-  const { id, host, port } = chosen(server, client);
-  const others = placesFor(server, client).length - 1;
-  return describe([
-    ['name', nameOf(server)],
+function describe(role: string, name: string, { id, host, port, isUp }: Place, more: InfoFields): Reply {
+  const fields: InfoFields = [
+    ['name', name],
     ['ip', host],
     ['port', port],
     ['runid', id],
-    ['flags', 'master'],
+    ['flags', isUp ? role : `s_down,${role},disconnected`],
     ['link-pending-commands', 0],
     ['link-refcount', 1],
     ['last-ping-sent', 0],
     ['last-ok-ping-reply', 0],
     ['last-ping-reply', 0],
+    ...(isUp ? [] : [['s-down-time', 0] as const]),
     ['down-after-milliseconds', 2000],
+    ...more,
+  ];
+  return new MapReply(fields.map(([field, value]) => [field, String(value)] as const));
+}
+
+function describeMaster(name: string, { all, master, replicas, term }: Places): Reply {
+  if (master === undefined) throw new CommandError(NO_SUCH_MASTER);
+  return describe('master', name, master, [
     ['info-refresh', 0],
     ['role-reported', 'master'],
     ['role-reported-time', 0],
-    ['config-epoch', server.cluster?.topology?.epoch ?? 0],
-    ['num-slaves', replicasFor(server, client).length],
-    ['num-other-sentinels', others],
-    ['quorum', Math.floor((others + 1) / 2) + 1],
+    ['config-epoch', term],
+    ['num-slaves', replicas.length],
+    ['num-other-sentinels', all.length - 1],
+    ['quorum', Math.floor(all.length / 2) + 1],
     ['failover-timeout', 0],
     ['parallel-syncs', 1],
   ]);
 }
 
-function describe(fields: readonly (readonly [string, string | number])[]): Reply {
-  return new MapReply(fields.map(([name, value]) => [name, String(value)] as const));
+function masterAddress(_view: View, args: Args, { server, client }: ServerContext): Reply {
+  const { master } = placesFor(server, client);
+  return master !== undefined && namesOf(server).includes(args.utf8(2))
+    ? [master.host, String(master.port)]
+    : NULL_ARRAY;
 }
 
-function replicas(_view: View, args: Args, { server, client }: ServerContext): Reply {
-  checkName(args, server);
-  const master = chosen(server, client);
-  return replicasFor(server, client).map(({ id, host, port, isHealthy }) =>
-    describe([
-      ['name', formatHostPort({ host, port })],
-      ['ip', host],
-      ['port', port],
-      ['runid', id],
-      ['flags', isHealthy ? 'slave' : 's_down,slave,disconnected'],
-      ['link-pending-commands', 0],
-      ['link-refcount', 1],
-      ['last-ping-sent', 0],
-      ['last-ok-ping-reply', 0],
-      ['last-ping-reply', 0],
-      ['down-after-milliseconds', 2000],
+/** Without a master the list is empty. An error would keep redis-py from asking the next Sentinel. */
+function listMasters(_view: View, _args: Args, { server, client }: ServerContext): Reply {
+  const places = placesFor(server, client);
+  return places.master === undefined ? [] : namesOf(server).map((name) => describeMaster(name, places));
+}
+
+function listReplicas(_view: View, args: Args, context: ServerContext): Reply {
+  const { master, replicas } = placesNamed(args, context);
+  if (master === undefined) return [];
+  return replicas.map((place) =>
+    describe('slave', formatHostPort(place), place, [
       ['info-refresh', 0],
       ['role-reported', 'slave'],
       ['role-reported-time', 0],
       ['master-link-down-time', 0],
-      ['master-link-status', isHealthy ? 'ok' : 'err'],
+      ['master-link-status', place.isUp ? 'ok' : 'err'],
       ['master-host', master.host],
       ['master-port', master.port],
       ['slave-priority', 100],
@@ -130,24 +94,14 @@ function replicas(_view: View, args: Args, { server, client }: ServerContext): R
   );
 }
 
-function sentinels(_view: View, args: Args, { server, client }: ServerContext): Reply {
-  checkName(args, server);
-  const sentinelPort = server.config.get('sentinel-port');
-  return placesFor(server, client)
-    .filter(({ id, isHealthy }) => isHealthy && id !== server.nodeId)
-    .map(({ id, host, port }) =>
-      describe([
-        ['name', id],
-        ['ip', host],
-        ['port', sentinelPort === 0 ? port : sentinelPort],
-        ['runid', id],
-        ['flags', 'sentinel'],
-        ['link-pending-commands', 0],
-        ['link-refcount', 1],
-        ['last-ping-sent', 0],
-        ['last-ok-ping-reply', 0],
-        ['last-ping-reply', 0],
-        ['down-after-milliseconds', 2000],
+function listSentinels(_view: View, args: Args, context: ServerContext): Reply {
+  // `sentinel-port` has no TLS.
+  const ownPort = context.client.connection.portKind.isTls ? 0 : context.server.config.get('sentinel-port');
+  const portOf = ({ port, sentinelPort = ownPort }: Place): number => (ownPort === 0 ? port : sentinelPort || port);
+  return placesNamed(args, context)
+    .all.filter(({ isOwn }) => !isOwn)
+    .map((place) =>
+      describe('sentinel', place.id, { ...place, port: portOf(place) }, [
         ['last-hello-message', 0],
         ['voted-leader', '?'],
         ['voted-leader-epoch', 0],
@@ -155,45 +109,44 @@ function sentinels(_view: View, args: Args, { server, client }: ServerContext): 
     );
 }
 
-function checkQuorum(_view: View, args: Args, { server, client }: ServerContext): Reply {
-  checkName(args, server);
-  const places = placesFor(server, client);
-  const healthy = places.filter(({ isHealthy }) => isHealthy).length;
-  const needed = Math.floor(places.length / 2) + 1;
-  if (healthy >= needed) {
-    return new SimpleString(`OK ${healthy} usable Sentinels. Quorum and failover authorization can be reached`);
+function checkQuorum(_view: View, args: Args, context: ServerContext): Reply {
+  const { all } = placesNamed(args, context);
+  const usable = all.filter(({ isUp }) => isUp).length;
+  if (2 * usable > all.length) {
+    return new SimpleString(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
   }
-  throw new CommandError(`NOQUORUM ${healthy} usable Sentinels. Not enough available Sentinels to reach the majority`);
-}
-
-/** Whether the client has connected to `sentinel-port`, where the node presents itself as a Sentinel. */
-export function isAtSentinelPort(server: Server, client: Client | undefined): client is Client {
-  const port = server.config.get('sentinel-port');
-  return port !== 0 && client?.connection.local.endsWith(`:${port}`) === true;
+  throw new CommandError(`NOQUORUM ${usable} usable Sentinels. Not enough available Sentinels to reach the majority`);
 }
 
 /** `redis_mode` of INFO, and `mode` of HELLO. */
 export function modeFor(server: Server, client: Client | undefined): 'sentinel' | 'standalone' {
-  return isAtSentinelPort(server, client) ? 'sentinel' : 'standalone';
+  return isAtSentinelPort(server.config, client) ? 'sentinel' : 'standalone';
 }
 
-/** The reply to ROLE at `sentinel-port`. */
-export function sentinelRole(server: Server): Reply {
-  return ['sentinel', [nameOf(server)]];
+/** The reply to ROLE, if this node presents itself to the client as a Sentinel or as a replica of the master. */
+export function sentinelRole(server: Server, client: Client): Reply | undefined {
+  if (modeFor(server, client) === 'sentinel') return ['sentinel', [...namesOf(server)]];
+  if (!server.config.get('sentinel-replica-role') || client.connection.portKind.isShard) return undefined;
+  // Other nodes may name a new master a moment before that node does.
+  const master = placesFor(server, client).all.find(({ id }) => id === server.sentinel?.newest?.master);
+  return master === undefined || master.isOwn ? undefined : ['slave', master.host, master.port, 'connected', 0];
 }
 
 /** The section Sentinel of INFO. */
 export function sentinelFields(server: Server, client: Client): InfoFields {
-  const address = formatHostPort(chosen(server, client));
-  const counts = `slaves=${replicasFor(server, client).length},sentinels=${placesFor(server, client).length}`;
+  const { all, master, replicas } = placesFor(server, client);
+  const names = master === undefined ? [] : namesOf(server);
+  const state = master && `status=${master.isUp ? 'ok' : 'sdown'},address=${formatHostPort(master)}`;
   return [
-    ['sentinel_masters', 1],
+    ['sentinel_masters', names.length],
     ['sentinel_tilt', 0],
     ['sentinel_tilt_since_seconds', -1],
     ['sentinel_running_scripts', 0],
     ['sentinel_scripts_queue_length', 0],
     ['sentinel_simulate_failure_flags', 0],
-    ['master0', `name=${nameOf(server)},status=ok,address=${address},${counts}`],
+    ...names.map(
+      (name, i) => [`master${i}`, `name=${name},${state},slaves=${replicas.length},sentinels=${all.length}`] as const,
+    ),
   ];
 }
 
@@ -229,31 +182,25 @@ export const sentinelCommand: ServerCommand = container({
   since: SINCE,
   summary: 'Answers clients that discover their master through Sentinel.',
   subcommands: [
-    row(
-      'get-master-addr-by-name',
-      3,
-      'Returns the address of a node for this client to use.',
-      (_view, args, { server, client }) => {
-        if (args.utf8(2) !== nameOf(server)) return NULL_ARRAY;
-        const { host, port } = chosen(server, client);
-        return [host, String(port)];
-      },
+    row('get-master-addr-by-name', 3, 'Returns the address of the master.', masterAddress),
+    row('masters', 2, 'Lists the master under each of its names.', listMasters),
+    row('master', 3, 'Returns the state of a master.', (_view, args, context) =>
+      describeMaster(args.utf8(2), placesNamed(args, context)),
     ),
-    row('masters', 2, 'Lists the masters; there is always one.', (_view, _args, { server, client }) => [
-      masterFields(server, client),
-    ]),
-    row('master', 3, 'Returns the state of a master.', (_view, args, { server, client }) => {
-      checkName(args, server);
-      return masterFields(server, client);
-    }),
-    ...['replicas', 'slaves'].map((name) => row(name, 3, 'Lists the other nodes as replicas.', replicas)),
-    row('sentinels', 3, 'Lists the other nodes as Sentinels.', sentinels),
+    ...['replicas', 'slaves'].map((name) => row(name, 3, 'Lists the other nodes as replicas.', listReplicas)),
+    row('sentinels', 3, 'Lists the other nodes as Sentinels.', listSentinels),
     row('ckquorum', 3, 'Checks that a majority of the nodes is reachable.', checkQuorum),
-    row('myid', 2, 'Returns the id of this node.', (_view, _args, { server }) => server.nodeId),
+    row(
+      'myid',
+      2,
+      'Returns the id of this node.',
+      (_view, _args, { server, client }) =>
+        placesFor(server, client).all.find(({ isOwn }) => isOwn)?.id ?? server.nodeId,
+    ),
   ],
   help: [
     'GET-MASTER-ADDR-BY-NAME <master-name>',
-    '    Return the address of a node.',
+    '    Return the address of the master.',
     'MASTERS | MASTER <master-name>',
     '    Show the master and its state.',
     'REPLICAS <master-name> | SENTINELS <master-name>',
@@ -264,26 +211,3 @@ export const sentinelCommand: ServerCommand = container({
     '    Return the id of this node.',
   ],
 });
-
-const LOOK_MS = 500;
-
-/** Publishes `+switch-master` at this node when a member is lost, or comes back. */
-export function announceSwitches(server: Server): Timer {
-  let known = new Map<number, string>();
-  return server.env.jobs.every({ name: 'primary-watch', intervalMs: LOOK_MS }, () => {
-    const { cluster } = server;
-    const topology = cluster?.topology;
-    if (cluster === undefined || topology === undefined) return;
-    const now = new Map<number, string>();
-    for (const { id, host, port } of topology.members) {
-      if (cluster.isShown(id)) now.set(id, `${host} ${cluster.portsOf(id)?.plain || port}`);
-    }
-    const [next] = now.values();
-    for (const [id, address] of known) {
-      if (now.has(id) || next === undefined) continue;
-      const message = utf8(`${nameOf(server)} ${address} ${next}`);
-      server.pubsub.deliver(topicKind.CHANNEL, utf8('+switch-master'), message);
-    }
-    known = now;
-  });
-}

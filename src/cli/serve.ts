@@ -163,7 +163,8 @@ class Service {
         async () => ({ status: 200, contentType: CONTENT_TYPE, text: expositionOf(await served.metrics()) }),
       ],
       ['/live', async () => probePage(await served.whyNotLive())],
-      ['/ready', async () => probePage(this.isSignalled ? 'the node is shutting down' : await served.whyNotReady())],
+      ['/ready', () => this.readyPage(served)],
+      ['/ready?drain=404', () => this.drainPage(served)],
     ]);
     try {
       await servePages(host, port, pages);
@@ -173,6 +174,16 @@ class Service {
         reason: messageOf(error),
       });
     }
+  }
+
+  private async readyPage(served: Served): Promise<HttpPage> {
+    return probePage(this.isSignalled ? 'the node is shutting down' : await served.whyNotReady());
+  }
+
+  /** To HAProxy, 404 means that a server takes no new clients, but that its connections must not be cut. */
+  private async drainPage(served: Served): Promise<HttpPage> {
+    const [page, isFailing] = await Promise.all([this.readyPage(served), served.isFailing()]);
+    return page.status === 200 || isFailing ? page : { ...page, status: 404 };
   }
 
   private writePidFile(): void {
@@ -191,6 +202,7 @@ class Service {
       const delayMs = this.config.get('shutdown-delay');
       if (delayMs === 0) this.end(served, false);
       else {
+        served.retire();
         this.log.info('serving clients until shutdown-delay has passed', { ms: delayMs });
         createNodeEnv({ log: this.log }).timers.after(delayMs, () => this.end(served, false));
       }

@@ -8,6 +8,10 @@ export interface Served {
   whyNotLive(): Promise<string | undefined>;
   /** Resolves to the reason why clients should use another server for now, if there is one. */
   whyNotReady(): Promise<string | undefined>;
+  /** Whether even the clients that are connected should leave, since their commands fail or hang. */
+  isFailing(): Promise<boolean>;
+  /** Announces that the server is going to stop. */
+  retire(): void;
   /** Rejects if some part has failed to stop cleanly. With `now`, it does not wait for clients. */
   close(now: boolean): Promise<void>;
 }

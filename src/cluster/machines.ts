@@ -26,6 +26,16 @@ export function byMachine(members: readonly Member[]): Map<string, Member[]> {
   return groupBy(members, machineOf);
 }
 
+/** Whether more than half of the machines have a member that `counts`. Copies are placed by machine, whatever its shards. */
+export function isMajorityOfMachines<M extends Pick<Member, 'identity' | 'machine'>>(
+  members: readonly M[],
+  counts: (member: M) => boolean,
+): boolean {
+  const counted = members.filter(counts);
+  if (counted.length === members.length) return members.length > 0;
+  return 2 * new Set(counted.map(machineOf)).size > new Set(members.map(machineOf)).size;
+}
+
 /** Returns the machines that have a weight. */
 export function storingMachines(members: readonly Member[]): Machine[] {
   return [...byMachine(members.filter(({ weight }) => weight > 0)).values()].map((shards) => {

@@ -2,7 +2,7 @@
  * The ports at which clients reach a member. The member gossips them in its `about` text (membership.ts):
  *
  * ```
- * ports=<port>/<tls-port> shard=<port>/<tls-port>        0: none
+ * ports=<port>/<tls-port> shard=<port>/<tls-port> [sentinel=<port>]        0: none
  * ```
  *
  * At a *shard port* a node acts as one shard of a Redis Cluster: commands about a whole node cover only the slots of
@@ -14,10 +14,11 @@ export interface MemberPorts {
   readonly tls: number;
   readonly shard: number;
   readonly shardTls: number;
+  readonly sentinel?: number;
 }
 
-export function portWords({ plain, tls, shard, shardTls }: MemberPorts): string {
-  return `ports=${plain}/${tls} shard=${shard}/${shardTls}`;
+export function portWords({ plain, tls, shard, shardTls, sentinel }: MemberPorts): string {
+  return `ports=${plain}/${tls} shard=${shard}/${shardTls}${sentinel === undefined ? '' : ` sentinel=${sentinel}`}`;
 }
 
 /** Returns undefined unless both fields are present and valid. */
@@ -25,7 +26,8 @@ export function portsOf(words: ReadonlyMap<string, string | undefined>): MemberP
   const [plain, tls] = pairOf(words.get('ports'));
   const [shard, shardTls] = pairOf(words.get('shard'));
   if (plain === undefined || tls === undefined || shard === undefined || shardTls === undefined) return undefined;
-  return { plain, tls, shard, shardTls };
+  const sentinel = Number(words.get('sentinel'));
+  return { plain, tls, shard, shardTls, ...(sentinel > 0 && sentinel <= 65_535 ? { sentinel } : {}) };
 }
 
 function pairOf(word: string | undefined): readonly number[] {

@@ -194,7 +194,25 @@ export const clusterOptions = {
     change: 'start',
     summary: 'extra port for Sentinel clients, usually 26379; 0: they use port',
   }),
-  'sentinel-master-name': text({ initial: 'mymaster', summary: 'master name that Sentinel clients ask for' }),
+  'sentinel-port-auth': yesNo({
+    initial: true,
+    summary: 'no: sentinel-port answers Sentinel clients without a login; keys still need one',
+  }),
+  'sentinel-master-name': words<readonly string[]>({
+    initial: ['mymaster'],
+    summary: 'master names that Sentinel clients ask for',
+    parse(names) {
+      // The refusal makes the rest of a line in a file a comment.
+      if (names.slice(1).some((name) => name.startsWith('#'))) throw new OptionError('a name cannot begin with #');
+      return names.length === 0 ? [''] : [...new Set(names)];
+    },
+    format: (names) => names.join(' '),
+    lines: (names) => [names],
+  }),
+  'sentinel-replica-role': yesNo({
+    initial: false,
+    summary: 'ROLE says slave at the nodes that Sentinel lists as replicas, for clients that check it',
+  }),
   masterauth: text({
     initial: '',
     change: 'restart',

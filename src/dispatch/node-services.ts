@@ -32,6 +32,7 @@ export type BusExposure = 'none' | 'local-processes' | 'client-certificates';
 /** What the modules together add to the checks of commands and to INFO. */
 export interface ModuleServices {
   refusal(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined;
+  whyNotReady(): string | undefined;
   readonly sections: readonly { readonly name: string; fields(): readonly (readonly [string, string | number])[] }[];
 }
 
@@ -57,6 +58,15 @@ export interface RestoreState {
   readonly isOn: boolean;
 }
 
+/** Which machine Sentinel clients are sent to. */
+export interface SentinelElection {
+  /** Undefined while this node cannot know it, as without a majority. */
+  readonly named: { readonly term: number; readonly master: string } | undefined;
+  /** The last choice that this node has heard of, which may be unconfirmed or outdated. */
+  readonly newest: { readonly master: string } | undefined;
+}
+
+export const SENTINEL_ELECTION = hook<SentinelElection>('sentinel election', 'cluster');
 export const INDEX_CATALOG = hook<IndexCatalog>('index catalog', 'node');
 export const EVICTION_CONTROL = hook<EvictionControl>('eviction control', 'node');
 export const BACKUP_CONTROL = hook<BackupControl>('backup control', 'node');
@@ -85,6 +95,7 @@ function useAll(hooks: Hooks) {
     syncedCopies: hooks.use(SYNCED_COPIES),
     oneServer: hooks.use(ONE_SERVER),
     transfer: hooks.use(TRANSFER_CONTROL),
+    sentinel: hooks.use(SENTINEL_ELECTION),
     links: hooks.use(LINK_CONTROL),
     modules: hooks.use(MODULE_SERVICES),
     busExposure: hooks.use(BUS_EXPOSURE),
@@ -157,6 +168,10 @@ export class NodeServices {
   /** The links to other centres. */
   get links(): LinkControl | undefined {
     return this.hooked.links.provider;
+  }
+
+  get sentinel(): SentinelElection | undefined {
+    return this.hooked.sentinel.provider;
   }
 
   get modules(): ModuleServices | undefined {

@@ -10,6 +10,7 @@ import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { isRefusedWhenFull, OOM } from './oom.ts';
 import { definesIndex, READ_ONLY } from './following.ts';
+import { isForGuests, isGuest } from './sentinel-port.ts';
 import type { Server } from './server-state.ts';
 import type { CommandTable } from '../commands/table.ts';
 
@@ -45,7 +46,7 @@ export class Refusals {
     if (arity > 0 ? args.count !== arity : args.count < -arity) {
       return new ErrorReply(wrongArity(this.fullName(command, args)));
     }
-    if (!client.authenticated && !command.flags.includes('no_auth')) return new ErrorReply(NO_AUTH);
+    if (!client.authenticated && this.needsLogin(client, command, args)) return new ErrorReply(NO_AUTH);
     const denied = this.ofUser(client, command, args);
     if (denied !== undefined) return denied;
     if (client.queue !== undefined && command.flags.includes('no_multi')) {
@@ -70,6 +71,11 @@ export class Refusals {
       const denied = deny(this.server, client, { name: this.fullName(command, args), command, args }, 'exec');
       return denied === undefined ? queued : { ...queued, denied };
     });
+  }
+
+  private needsLogin(client: Client, command: AnyCommand, args: Args): boolean {
+    if (command.flags.includes('no_auth')) return false;
+    return !isGuest(this.server.config, client) || !isForGuests(this.fullName(command, args));
   }
 
   private ofUser(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {

@@ -11,16 +11,16 @@ export interface HttpPage {
   readonly text: string;
 }
 
-/** The function that renders each page, by path. */
+/** The function that renders each page, by path. A path with a query takes precedence over the bare one. */
 export type HttpPages = ReadonlyMap<string, () => Promise<HttpPage>>;
 
 /** Serves the pages as long as the process lives. Rejects if the address cannot be bound. */
 export function servePages(host: string, port: number, pages: HttpPages): Promise<void> {
   const server = createServer(TIMEOUTS, (request, response) => {
     const [path = ''] = (request.url ?? '').split('?');
-    const render = pages.get(path);
+    const render = pages.get(request.url ?? '') ?? pages.get(path);
     if (render === undefined) {
-      const paths = [...pages.keys()].join(', ');
+      const paths = [...pages.keys()].filter((each) => !each.includes('?')).join(', ');
       response.writeHead(404, { 'content-type': 'text/plain' }).end(`not found; the pages are ${paths}\n`);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
       response.writeHead(405, { allow: 'GET, HEAD' }).end();

@@ -147,7 +147,9 @@ export function advertisedPorts(
     return announced || (set !== AUTO_PORT || (isNew && mapped === 0 && mayGuess(listened)) ? listened : 0);
   };
   const [mapped, mappedTls] = [config.get('cluster-announce-port'), config.get('cluster-announce-tls-port')];
+  const sentinel = config.get('sentinel-port');
   return {
+    ...(sentinel === 0 ? {} : { sentinel }),
     plain: mapped || config.get('port'),
     tls: mappedTls || config.get('tls-port'),
     shard: told(shards.plain, config.get('cluster-shard-port'), config.get('cluster-announce-shard-port'), mapped),

@@ -95,6 +95,10 @@ export class ModuleSet implements ModuleServices {
     }
   }
 
+  retire(): void {
+    for (const duties of this.created.values()) duties.retire?.();
+  }
+
   /** Runs one step of the shutdown. */
   async end(step: 'drain' | 'stop' | 'close', how: { readonly atOnce: boolean }): Promise<void> {
     this.isDraining = true;

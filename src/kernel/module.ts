@@ -20,6 +20,8 @@ export interface Duties {
   start?(): void | Promise<void>;
   /** Called when the node has begun to accept clients. */
   ready?(): void | Promise<void>;
+  /** Called, perhaps repeatedly, when the node is going to stop. It may still serve clients for `shutdown-delay`. */
+  retire?(): void;
   /** Called when the node stops accepting clients. */
   drain?(how: { readonly atOnce: boolean }): void | Promise<void>;
   /**

@@ -12,6 +12,7 @@ import { blockingModule } from '../wiring/blocking.ts';
 import { clusterFacadeModule } from '../wiring/cluster-facade.ts';
 import { clusterLogModule } from '../wiring/cluster-log/module.ts';
 import { coordinatorModule } from '../wiring/coordinator.ts';
+import { cutOffModule } from '../wiring/cut-off.ts';
 import { changesModule } from '../features/change-feed/module.ts';
 import { deletionsModule } from '../features/deletions/module.ts';
 import { eventualModule } from '../wiring/eventual.ts';
@@ -44,6 +45,7 @@ import { rollbackModule } from '../wiring/rollback/module.ts';
 import { runnerModule } from '../wiring/runner.ts';
 import { savesModule } from '../wiring/saves.ts';
 import { clusterSearchModule } from '../search/cluster/module.ts';
+import { sentinelModule } from '../features/sentinel/module.ts';
 import { seriesLabelsModule } from '../features/series-labels/module.ts';
 import { temporaryIndexesModule } from '../search/temporary/module.ts';
 import { shardReachModule } from '../wiring/shard-reach/module.ts';
@@ -93,6 +95,8 @@ export const MODULES: readonly Module[] = [
   memberModule,
   movesModule,
   clusterFacadeModule,
+  cutOffModule,
+  sentinelModule,
   blockingModule,
   sharedValuesModule,
   oneServerModule,

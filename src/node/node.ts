@@ -236,6 +236,7 @@ export class Node {
   }
 
   private async closeFront(graceMs: number): Promise<void> {
+    this.modules.retire();
     this.server.isClosing = true;
     this.server.pause.end();
     this.server.pause.release();

@@ -98,6 +98,8 @@ const FIRST_RELEASE = {
   'one-server': 'next',
   /** Reads the keyspace events of overwrites, and those with fields: routing/pipeline/batch-events.ts. */
   'field-events': 'next',
+  /** Answers SENTINEL_MASTER, and gossips its `sentinel-port`: features/sentinel/. */
+  'sentinel-master': 'next',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
   corrections: 'next',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */

@@ -1,11 +1,9 @@
 /** Shows the cluster to CLUSTER and the other commands that describe or change it (dispatch/cluster/). */
 
-import type { Timer } from '../env/env.ts';
 import { defineClusterModule } from '../kernel/module.ts';
 import { ClusterFacade } from '../dispatch/cluster/cluster-facade.ts';
 import { followLayouts } from '../dispatch/cluster/shard.ts';
 import { CLUSTER_FACADE } from '../dispatch/node-services.ts';
-import { announceSwitches } from '../admin/sentinel.ts';
 import { handoffModule } from './handoff.ts';
 import { movesModule } from './moves/module.ts';
 import { replicaModule } from './replica.ts';
@@ -39,12 +37,6 @@ export const clusterFacadeModule = defineClusterModule({
     });
     hooks.provide(CLUSTER_FACADE, facade);
     followLayouts(facade);
-    let switches: Timer | undefined;
-    return {
-      ready() {
-        switches = announceSwitches(server);
-      },
-      drain: () => switches?.cancel(),
-    };
+    return {};
   },
 });

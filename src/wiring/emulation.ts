@@ -9,18 +9,12 @@ const PROBES: ReadonlySet<string> = new Set(['info', 'nodes', 'shards', 'slots']
 
 export const emulationModule = defineModule({
   name: 'emulation',
-  create({ config, cluster }) {
+  create({ config, server }) {
     let isOn = false;
     config.follow('emulate-standalone', (value) => {
       isOn = value;
     });
-    // Members are counted rather than slots, or the loss of a few slots would take every node out of service.
-    const lacksMajority = (): boolean => {
-      if (cluster === undefined) return false;
-      const { keeper } = cluster;
-      const members = keeper.topology?.members ?? [];
-      return 2 * members.filter(({ id }) => keeper.isHealthy(id)).length <= members.length;
-    };
+    const lacksMajority = (): boolean => server.cluster?.hasMajority === false;
     return {
       gate(client, { name, doc }) {
         if (!isOn || !isEmulatedFor(client, config)) return undefined;

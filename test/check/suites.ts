@@ -268,11 +268,11 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     runs: ['--seconds 10 --libraries bullmq'],
   }),
   applications: program({
-    about: 'Sidekiq, Celery and BullMQ behind HAProxy, while nodes fail and restart',
+    about: 'Sidekiq, Celery and BullMQ through HAProxy and Sentinel, while nodes fail and restart',
     path: 'test/nemesis/applications',
     lane: 'alone',
-    runs: ['--failures 6 --restarts 3'],
-    needs: ['haproxy', 'sidekiq', 'celery'],
+    runs: ['--healthy 5 --failures 6 --restarts 3'],
+    needs: ['haproxy', 'sidekiq', 'celery', 'network namespaces', 'iptables'],
   }),
   disaster: program({
     about: 'a cluster is lost under load, and restored',

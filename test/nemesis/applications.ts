@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- applications`: unchanged Sidekiq, Celery and BullMQ, behind HAProxy and three nodes
- * that are set up as docs/load-balancers.md says. No worker may exit, and while there is a majority every job is done once.
+ * `npm run suite -- applications`: unchanged Sidekiq, Celery and BullMQ, and a subscriber, on three nodes that are set up as
+ * docs/connecting.md says. No worker may exit, work resumes soon after the application's own node has failed, and
+ * otherwise every job is done once while there is a majority.
  */
 
 import assert from 'node:assert/strict';
@@ -8,20 +9,31 @@ import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { Prng } from '../sim/prng.ts';
-import { startCluster } from '../support/cluster-process.ts';
-import { commandLine, listOf, refuse } from '../support/command-line.ts';
-import { freePort } from '../support/free-port.ts';
-import { describeMissing } from '../support/programs.ts';
-import { until } from '../support/until.ts';
-import { type Backend, HaProxy } from './haproxy.ts';
+import { commandLine, listOf } from '../support/command-line.ts';
+import { enterNamespaces } from '../support/namespaces.ts';
+import { Bridge } from './bridge.ts';
+import {
+  type Deployment,
+  deployKvorum,
+  deployRedis,
+  type Fault,
+  FAULTS,
+  inflict,
+  MACHINES,
+  watchMaster,
+} from './deployment.ts';
 import { JobStream } from './job-stream.ts';
 import { type QueueLoad, startLoad } from './queue-load.ts';
 
 const HELP = `npm run suite -- applications [options]
-  --libraries LIST  of sidekiq,celery,bullmq (default all)
+  --ways LIST       of haproxy,sentinel,redis (default haproxy,sentinel); redis is Redis with Sentinel, whose pauses are only shown
+  --libraries LIST  of sidekiq,celery,bullmq,pubsub (default all)
+  --healthy N       seconds without faults, in which the master must not change (default 600)
   --failures N      pauses and kills of nodes that the applications are not connected to (default 50)
   --outage N        seconds without a majority (default 10)
   --restarts N      graceful restarts, each of the node that they are connected to (default 20)
+  --faults LIST     of ${FAULTS.join()}, which happen to the node that they are connected to (default all)
+  --rounds N        how often each of these happens (default 1)
   --busy            keeps every core busy meanwhile
   --seed N          repeats the choices, but not the timing
 `;
@@ -30,113 +42,134 @@ const { values } = commandLine(
   HELP,
   {
     options: {
+      ways: { type: 'string', default: 'haproxy,sentinel' },
       libraries: { type: 'string' },
+      healthy: { type: 'string', default: '600' },
       failures: { type: 'string', default: '50' },
       outage: { type: 'string', default: '10' },
       restarts: { type: 'string', default: '20' },
+      faults: { type: 'string' },
+      rounds: { type: 'string', default: '1' },
       busy: { type: 'boolean', default: false },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
     },
   },
-  ['failures', 'outage', 'restarts', 'seed'],
+  ['healthy', 'failures', 'outage', 'restarts', 'rounds', 'seed'],
 );
-const libraries = listOf(values.libraries, ['sidekiq', 'celery', 'bullmq']);
-const missing = describeMissing(['haproxy', ...libraries.filter((name) => name !== 'bullmq')]);
-if (missing !== undefined) refuse(`this suite needs ${missing}`);
+const ways = listOf(values.ways, ['haproxy', 'sentinel', 'redis']);
+const libraries = listOf(values.libraries, ['sidekiq', 'celery', 'bullmq', 'pubsub']);
+const faults = listOf(values.faults, FAULTS);
+enterNamespaces(
+  'iptables',
+  ...ways.flatMap((way) => (way === 'sentinel' ? [] : ([way === 'redis' ? 'redis-server' : way] as const))),
+  ...libraries.filter((name) => name === 'sidekiq' || name === 'celery'),
+);
 
-const NODES = [0, 1, 2];
-/** HAProxy needs one second to notice. */
-const SHUTDOWN_DELAY_MS = 1_500;
+const MAX_PAUSE_MS = 10_000;
+/** A fault outlasts the limit, so an application cannot pass by waiting for its node. */
+const FAULT_MS = 15_000;
 
 console.log(`seed ${values.seed}`);
 const random = new Prng(Number(values.seed));
-const backends: Backend[] = [];
-const cluster = await startCluster({
-  nodes: NODES.length,
-  flags: ['--emulate-standalone', 'yes', '--shutdown-delay', String(SHUTDOWN_DELAY_MS)],
-  each: async (i) => {
-    const { port, metricsPort } = (backends[i] = { port: await freePort(), metricsPort: await freePort() });
-    return { port, flags: ['--metrics-port', String(metricsPort)] };
-  },
-});
-const proxy = await HaProxy.start(backends);
-/** Until the restarts, the applications are connected only to the third node. */
-const unused = random.shuffle([...NODES]).slice(1);
+const bridge = new Bridge();
+/** The longest pause of each library, in seconds, by way and fault. */
+const pauses: Record<string, Record<string, number>> = {};
 
-async function allReady(): Promise<void> {
-  for (const [i, { metricsPort }] of backends.entries()) {
-    await until(
-      () => `node ${i} is ready:\n${cluster.node(i).output}`,
-      async () => (await fetch(`http://127.0.0.1:${metricsPort}/ready`)).ok && (await proxy.statusOf(i)).isReady,
-    );
-  }
+async function unusedMachines(deployment: Deployment): Promise<number[]> {
+  const used = await deployment.used();
+  return MACHINES.filter((i) => i !== used);
 }
 
-async function failUnusedNodes(times: number): Promise<void> {
+async function failUnusedNodes(deployment: Deployment, times: number): Promise<void> {
+  const unused = await unusedMachines(deployment);
   for (let i = 0; i < times; i++) {
-    const victim = random.pick(unused);
-    const node = cluster.node(victim);
-    assert.equal((await proxy.statusOf(victim)).connections, 0);
-    if (i % 3 === 1) {
-      await node.kill();
-      await cluster.restart(victim);
-    } else {
-      node.signal('SIGSTOP');
-      await sleep(random.between(200, 1_500));
-      node.signal('SIGCONT');
-    }
+    const on = { deployment, bridge, machine: random.pick(unused) };
+    if (i % 3 === 1) await inflict('killed', on, () => sleep(0));
+    else await inflict('frozen', on, () => sleep(random.between(200, 1_500)));
     await sleep(300);
-    await allReady();
+    await deployment.allReady();
+    assert.deepEqual(await unusedMachines(deployment), unused, 'the applications stay at their node');
   }
 }
 
-async function loseMajority(seconds: number): Promise<void> {
-  await Promise.all(unused.map((i) => cluster.node(i).kill()));
-  await sleep(seconds * 1000);
-  await Promise.all(unused.map((i) => cluster.restart(i)));
-  await allReady();
+async function loseMajority(deployment: Deployment, seconds: number): Promise<void> {
+  const unused = await unusedMachines(deployment);
+  await Promise.all(
+    unused.map((machine) => inflict('killed', { deployment, bridge, machine }, () => sleep(seconds * 1000))),
+  );
+  await deployment.allReady();
 }
 
-async function restartUsedNodes(times: number): Promise<void> {
-  for (const i of unused) await proxy.setState(i, 'ready');
+async function restartUsedNodes(deployment: Deployment, times: number): Promise<void> {
   for (let i = 0; i < times; i++) {
-    const counts = await Promise.all(NODES.map(async (node) => (await proxy.statusOf(node)).connections));
-    const busiest = counts.indexOf(Math.max(...counts));
-    const old = cluster.node(busiest);
-    await cluster.restart(busiest);
-    assert.equal((await old.exited).code, 0, old.output);
-    await allReady();
+    const used = await deployment.used();
+    const processes = deployment.processesOf(used);
+    await deployment.restart(used);
+    for (const old of processes) assert.equal((await old.exited).code, 0, old.output);
+    await deployment.allReady();
   }
+}
+
+async function failUsedNode(
+  deployment: Deployment,
+  streams: readonly JobStream[],
+  way: string,
+  fault: Fault,
+): Promise<void> {
+  const row = (pauses[`${way}, ${fault}`] ??= {});
+  const measure = async (stream: JobStream): Promise<void> => {
+    const pauseMs = await stream.longestPauseMs(FAULT_MS);
+    row[stream.library] = Math.max(row[stream.library] ?? 0, Math.round(pauseMs / 100) / 10);
+    if (pauseMs <= MAX_PAUSE_MS || way === 'redis') return;
+    console.log(`  FAILED ${stream.library}: no work was done for ${Math.round(pauseMs)} ms`);
+    process.exitCode = 1;
+  };
+  await inflict(fault, { deployment, bridge, machine: await deployment.used() }, () =>
+    Promise.all(streams.map(measure)),
+  );
+  await deployment.allReady();
 }
 
 const PHASES = [
-  { size: 2, what: 'seconds without faults', run: (seconds: number) => sleep(seconds * 1000), isExact: true },
+  { size: Number(values.healthy), what: 'seconds without faults', run: watchMaster, isExact: true },
   { size: Number(values.failures), what: 'pauses and kills of other nodes', run: failUnusedNodes, isExact: true },
   // A write that is in flight when the majority goes has an unknown outcome, as when Redis crashes.
   { size: Number(values.outage), what: 'seconds without a majority', run: loseMajority, isExact: false },
   { size: Number(values.restarts), what: 'graceful restarts', run: restartUsedNodes, isExact: true },
 ];
 
-const loads: QueueLoad[] = [];
-try {
-  await allReady();
-  for (const i of unused) await proxy.setState(i, 'drain');
-  const { port } = proxy.process;
+async function runThrough(way: (typeof ways)[number]): Promise<void> {
+  const deployment = await (way === 'redis' ? deployRedis(bridge) : deployKvorum(bridge, way));
+  const loads: QueueLoad[] = [];
   const streams: JobStream[] = [];
-  for (const library of libraries) {
-    const load = await startLoad(library, [port, port], 'default');
-    loads.push(load);
-    streams.push(new JobStream(library, load));
+  const judge = async (what: string, events: Promise<unknown>, isExact: boolean): Promise<void> => {
+    console.log(`${way}: ${what}, from second ${Math.round(process.uptime())}`);
+    // A subscriber misses what is published while it reconnects.
+    const verdicts = await Promise.all(
+      streams.map((each) => each.during(events, isExact && each.library !== 'pubsub')),
+    );
+    if (verdicts.includes(false) && way !== 'redis') process.exitCode = 1;
+  };
+  try {
+    await deployment.allReady();
+    for (const library of libraries) {
+      const load = await startLoad(library, [deployment.endpoint, deployment.endpoint], 'default');
+      loads.push(load);
+      streams.push(new JobStream(library, load));
+    }
+    await judge('the first jobs', sleep(1_000), true);
+    for (const { size, what, run, isExact } of way === 'redis' ? [] : PHASES)
+      if (size > 0) await judge(`${size} ${what}`, run(deployment, size), isExact);
+    for (let round = 0; round < Number(values.rounds); round++)
+      for (const fault of faults)
+        await judge(`their own node is ${fault}`, failUsedNode(deployment, streams, way, fault), false);
+  } finally {
+    await Promise.all(loads.map((load) => load.close()));
+    await deployment.close();
   }
-  for (let i = values.busy ? availableParallelism() : 0; i > 0; i--) new Worker('for (;;);', { eval: true }).unref();
-  for (const { size, what, run, isExact } of PHASES.filter((phase) => phase.size > 0)) {
-    console.log(`${size} ${what}, from second ${Math.round(process.uptime())}`);
-    const events = run(size);
-    const verdicts = await Promise.all(streams.map((stream) => stream.during(events, isExact)));
-    if (verdicts.includes(false)) process.exitCode = 1;
-  }
-} finally {
-  await Promise.all(loads.map((load) => load.close()));
-  await proxy.process.stop();
-  await cluster.destroy();
 }
+
+for (let i = values.busy ? availableParallelism() : 0; i > 0; i--) new Worker('for (;;);', { eval: true }).unref();
+for (const way of ways) await runThrough(way);
+console.log(`The longest pauses in seconds, during faults of ${FAULT_MS / 1000} seconds:`);
+console.table(pauses, libraries);

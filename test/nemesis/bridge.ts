@@ -14,10 +14,11 @@ export class Bridge {
     makeBridge(this.name);
   }
 
-  /** Makes the namespace of node `i`, and returns how to start the node in it. */
+  /** Makes the namespace of node `i` unless it exists, and returns how to start the node in it. */
   place(i: number): NodeOptions {
-    const namespace = (this.namespaces[i] = `${this.name}n${i}`);
-    makeNamespace(this.name, namespace, i);
+    const namespace = `${this.name}n${i}`;
+    if (this.namespaces[i] === undefined) makeNamespace(this.name, namespace, i);
+    this.namespaces[i] = namespace;
     const host = hostOf(i);
     return { host, launcher: ['ip', 'netns', 'exec', namespace], flags: ['--bind', host, '--protected-mode', 'no'] };
   }
@@ -29,6 +30,12 @@ export class Bridge {
 
   mend(from: number, to: number): void {
     this.route('del', from, to);
+  }
+
+  /** Drops every packet to and from the node, and tells no sender, as when a machine behind a router has lost its power. */
+  silence(i: number, isSilent: boolean): void {
+    for (const chain of ['INPUT', 'OUTPUT'])
+      run('ip', ['netns', 'exec', `${this.name}n${i}`, 'iptables', isSilent ? '-A' : '-D', chain, '-j', 'DROP']);
   }
 
   remove(): void {

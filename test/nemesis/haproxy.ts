@@ -12,6 +12,7 @@ import { type ServerProcess, startProgram } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 
 export interface Backend {
+  readonly host: string;
   readonly port: number;
   readonly metricsPort: number;
 }
@@ -29,7 +30,7 @@ export class HaProxy {
       ['127.0.0.1:6379', `127.0.0.1:${port}`],
     ]);
     for (const [i, node] of backends.entries())
-      addresses.set(`10.0.0.${i + 1}:6379 port 9121`, `127.0.0.1:${node.port} port ${node.metricsPort}`);
+      addresses.set(`10.0.0.${i + 1}:6379 port 9121`, `${node.host}:${node.port} port ${node.metricsPort}`);
     let config = readFileSync(`${ROOT}packaging/haproxy.cfg`, 'utf8');
     for (const [sample, own] of addresses) config = config.replace(sample, own);
     assert.doesNotMatch(config, /:6379| \/run\/haproxy/, 'every sample address is replaced');
@@ -45,11 +46,6 @@ export class HaProxy {
   private constructor(process: ServerProcess, socket: string) {
     this.process = process;
     this.socket = socket;
-  }
-
-  /** A node in the state `drain` gets no new connections. */
-  async setState(node: number, state: 'ready' | 'drain'): Promise<void> {
-    assert.equal((await this.ask(`set server kvorum/node${node + 1} state ${state}`)).trim(), '');
   }
 
   /** Returns the number of connections to the node, and whether it has passed its last health check. */

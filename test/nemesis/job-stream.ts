@@ -7,11 +7,12 @@ import type { Library, QueueLoad } from './queue-load.ts';
 const PAUSE_MS = 80;
 /** A worker or producer is stuck after this long without progress. Libraries back off before they reconnect. */
 const PATIENCE_MS = 30_000;
+const MESSAGE_MS = 500;
 const SHOWN_JOBS = 10;
 const SHOWN_OUTPUT = 3_000;
 
 export class JobStream {
-  private readonly library: Library;
+  readonly library: Library;
   private readonly load: QueueLoad;
   private lastId = 0;
 
@@ -44,6 +45,12 @@ export class JobStream {
     while (!(await Promise.race([ended, sleep(PAUSE_MS, false)]))) await add();
     // This job comes after all faults, so it shows whether the worker has recovered.
     await add();
+    // A subscriber may still be reconnecting, and is never sent what it has missed.
+    for (let ms = 0; this.library === 'pubsub' && ms < PATIENCE_MS; ms += MESSAGE_MS) {
+      await sleep(MESSAGE_MS);
+      if (load.done.has(this.lastId)) break;
+      await add();
+    }
     const awaited = isExact ? added : [this.lastId];
     const isOver = (): boolean => !load.worker.running || this.undone(awaited).length === 0;
     for (let before = -1; !isOver() && load.done.size > before;) {
@@ -62,6 +69,20 @@ export class JobStream {
       if (all.length > 0) console.log(`${name}: ${all.slice(0, SHOWN_JOBS).join(', ')}`);
     console.log(load.worker.output.slice(-SHOWN_OUTPUT));
     return false;
+  }
+
+  /** Watches for `ms`, and returns the longest time in which no job was done. */
+  async longestPauseMs(ms: number): Promise<number> {
+    const startMs = performance.now();
+    let last = { count: this.load.done.size, atMs: startMs };
+    let longestMs = 0;
+    while (performance.now() - startMs < ms) {
+      await sleep(PAUSE_MS);
+      const now = { count: this.load.done.size, atMs: performance.now() };
+      longestMs = Math.max(longestMs, now.atMs - last.atMs);
+      if (now.count > last.count) last = now;
+    }
+    return longestMs;
   }
 
   private undone(ids: readonly number[]): number[] {

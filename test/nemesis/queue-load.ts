@@ -5,10 +5,15 @@
 
 import Bull from 'bull';
 import { Queue, QueueEvents, Worker } from 'bullmq';
+import { Redis } from 'ioredis';
+import type { Address } from '../support/server-process.ts';
 import { CELERY, SIDEKIQ, startApplication } from './queue-processes.ts';
 
 export const libraries = ['bullmq', 'bull', 'sidekiq'] as const;
-export type Library = (typeof libraries)[number] | 'celery';
+export type Library = (typeof libraries)[number] | 'celery' | 'pubsub';
+
+/** A port on loopback, or the addresses of Sentinels. */
+export type Endpoint = number | readonly Address[];
 
 /** `tolerant` prepares BullMQ for broken connections: jobs have ids, and stalled ones are soon taken over. */
 type Settings = 'default' | 'tolerant';
@@ -43,21 +48,30 @@ function count(counts: Map<number, number>, id: number): void {
 
 const ignored = (): void => undefined;
 
-/** `ports`: of the producer's node and of the workers'. */
-export async function startLoad(
-  library: Library,
-  ports: readonly [number, number],
-  settings: Settings = 'tolerant',
-): Promise<QueueLoad> {
-  if (library === 'bullmq') return await bullmqLoad(ports, settings === 'tolerant');
-  if (library === 'bull') return await bullLoad(ports);
-  return await startApplication(library === 'sidekiq' ? SIDEKIQ : CELERY, ports);
+/** The options of ioredis. With Sentinel, it needs these to leave a silent master, also one of Redis. */
+function at(endpoint: Endpoint) {
+  const place =
+    typeof endpoint === 'number'
+      ? { host: '127.0.0.1', port: endpoint }
+      : { sentinels: [...endpoint], name: 'mymaster', failoverDetector: true, sentinelCommandTimeout: 1_000 };
+  return { ...place, maxRetriesPerRequest: null };
 }
 
-async function bullmqLoad([from, to]: readonly [number, number], isTolerant: boolean): Promise<QueueLoad> {
+/** `endpoints`: of the producer and of the workers. */
+export async function startLoad(
+  library: Library,
+  endpoints: readonly [Endpoint, Endpoint],
+  settings: Settings = 'tolerant',
+): Promise<QueueLoad> {
+  if (library === 'bullmq') return await bullmqLoad(endpoints, settings === 'tolerant');
+  if (library === 'bull') return await bullLoad(endpoints);
+  if (library === 'pubsub') return await pubsubLoad(endpoints);
+  return await startApplication(library === 'sidekiq' ? SIDEKIQ : CELERY, endpoints);
+}
+
+async function bullmqLoad([from, to]: readonly [Endpoint, Endpoint], isTolerant: boolean): Promise<QueueLoad> {
   const done = new Map<number, number>();
   const taken = new Map<number, number>();
-  const at = (port: number) => ({ host: '127.0.0.1', port, maxRetriesPerRequest: null });
   const queue = new Queue(queueNames.bullmq, { connection: at(from) });
   const events = new QueueEvents(queueNames.bullmq, { connection: at(from) });
   const run = (job: { readonly data: { readonly id: number } }): Promise<void> => {
@@ -98,12 +112,32 @@ async function bullmqLoad([from, to]: readonly [number, number], isTolerant: boo
   };
 }
 
-async function bullLoad([from, to]: readonly [number, number]): Promise<QueueLoad> {
+/** A job is a message. The subscriber never sends anything, so only the other side can make it leave a node. */
+async function pubsubLoad([from, to]: readonly [Endpoint, Endpoint]): Promise<QueueLoad> {
+  const done = new Map<number, number>();
+  const [publisher, subscriber] = [new Redis(at(from)).on('error', ignored), new Redis(at(to)).on('error', ignored)];
+  subscriber.on('message', (_channel: string, id: string) => count(done, Number(id)));
+  await subscriber.subscribe('jobs');
+  return {
+    add: (id) => publisher.publish('jobs', String(id)),
+    worker: { running: true, output: '' },
+    done,
+    taken: new Map(),
+    mayLose: Number.POSITIVE_INFINITY,
+    stateOf: () => Promise.resolve('unknown'),
+    close: async () => {
+      publisher.disconnect();
+      subscriber.disconnect();
+    },
+  };
+}
+
+async function bullLoad([from, to]: readonly [Endpoint, Endpoint]): Promise<QueueLoad> {
   const done = new Map<number, number>();
   const taken = new Map<number, number>();
   const settings = { lockDuration: LOCK_MS, stalledInterval: STALLED_MS, maxStalledCount: 1_000 };
-  const open = (port: number): Bull.Queue<{ id: number }> =>
-    new Bull(queueNames.bull, { redis: { host: '127.0.0.1', port, maxRetriesPerRequest: null }, settings });
+  const open = (endpoint: Endpoint): Bull.Queue<{ id: number }> =>
+    new Bull(queueNames.bull, { redis: at(endpoint), settings });
   const queue = open(from);
   const workers = open(to);
   for (const each of [queue, workers]) each.on('error', ignored);

@@ -8,7 +8,7 @@ import { PYTHON } from '../support/programs.ts';
 import { scratch } from '../support/scratch.ts';
 import { startProgram } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
-import type { QueueLoad } from './queue-load.ts';
+import type { Endpoint, QueueLoad } from './queue-load.ts';
 
 /** A job appends its id to the file `done`. The producer reads ids, and prints for each whether it was added. */
 interface Application {
@@ -24,6 +24,11 @@ interface Application {
 export const SIDEKIQ: Application = {
   files: {
     'job.rb': `require 'sidekiq'
+if ENV['SENTINELS']
+  redis = { url: 'redis://mymaster', sentinels: JSON.parse(ENV['SENTINELS'], symbolize_names: true), network_timeout: 2 }
+  Sidekiq.configure_server { |config| config.redis = redis }
+  Sidekiq.configure_client { |config| config.redis = redis }
+end
 class Job
   include Sidekiq::Job
   def perform(id)
@@ -55,9 +60,14 @@ const RECONNECTING = ['--without-heartbeat', '--without-gossip', '--without-ming
 
 export const CELERY: Application = {
   files: {
-    'jobs.py': `import os
+    'jobs.py': `import json, os, socket
 from celery import Celery
-app = Celery('jobs', broker=os.environ['REDIS_URL'])
+if 'SENTINELS' in os.environ:
+    app = Celery('jobs', broker=';'.join('sentinel://{host}:{port}'.format(**each) for each in json.loads(os.environ['SENTINELS'])))
+    app.conf.broker_transport_options = {'master_name': 'mymaster', 'socket_timeout': 2, 'sentinel_kwargs': {'socket_timeout': 0.5},
+        'socket_keepalive': True, 'socket_keepalive_options': {socket.TCP_KEEPIDLE: 1, socket.TCP_KEEPINTVL: 1, socket.TCP_USER_TIMEOUT: 3000}}
+else:
+    app = Celery('jobs', broker=os.environ['REDIS_URL'])
 
 @app.task
 def job(id):
@@ -83,12 +93,15 @@ for line in sys.stdin:
 
 export async function startApplication(
   application: Application,
-  [from, to]: readonly [number, number],
+  [from, to]: readonly [Endpoint, Endpoint],
 ): Promise<QueueLoad> {
   const directory = scratch();
   for (const [name, text] of Object.entries({ ...application.files, done: '' }))
     writeFileSync(join(directory, name), text);
-  const at = (port: number): Record<string, string> => ({ REDIS_URL: `redis://127.0.0.1:${port}` });
+  const at = (endpoint: Endpoint): Record<string, string> =>
+    typeof endpoint === 'number'
+      ? { REDIS_URL: `redis://127.0.0.1:${endpoint}` }
+      : { SENTINELS: JSON.stringify(endpoint) };
   const worker = startProgram(application.worker, { directory, environment: at(to) });
   await until('the worker has started', () => !worker.running || application.started.test(worker.output));
   if (!worker.running) throw new Error(`the worker ended at its start:\n${worker.output}`);

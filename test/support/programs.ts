@@ -44,6 +44,7 @@ const PROBES = {
   debhelper: { command: ['dpkg', '--status', 'debhelper'], debianPackage: 'debhelper', isForSuites: true },
   systemd: { command: ['systemd-analyze', '--version'], debianPackage: 'systemd', isForSuites: true },
   haproxy: { command: ['haproxy', '-v'], debianPackage: 'haproxy', isForSuites: true },
+  iptables: { command: ['iptables', '--version'], debianPackage: 'iptables', isForSuites: true },
   sidekiq: { command: ['sidekiq', '--version'], debianPackage: 'ruby-sidekiq', isForSuites: true },
   celery: {
     command: [PYTHON, '-c', 'import celery, redis'],

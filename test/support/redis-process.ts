@@ -1,8 +1,11 @@
 /** The real redis-server, redis-cli and redis-benchmark: the oracle, the users' tools, the yardstick. */
 
 import { spawn, spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 
-import { type ServerProcess, type StartOptions, startServer } from './server-process.ts';
+import { scratch } from './scratch.ts';
+import { type Address, type ServerProcess, type StartOptions, startServer } from './server-process.ts';
 
 /** Version of the installed redis-server, as `7.0.15`; undefined when there is none. */
 export function redisServerVersion(): string | undefined {
@@ -18,6 +21,30 @@ const REDIS_MISSING =
 export function startRedis(options: StartOptions = {}): Promise<ServerProcess> {
   if (redisServerVersion() === undefined) throw new Error(REDIS_MISSING);
   return startServer('redis-server', ['--save', '', '--daemonize', 'no'], options);
+}
+
+/** Starts a real Sentinel for the master at this address, with a quorum of two. `id` is the Sentinel's own. */
+export function startRedisSentinel(
+  {
+    name,
+    host,
+    port,
+    downAfterMs,
+    id,
+  }: Address & { readonly name: string; readonly downAfterMs: number; readonly id?: string },
+  options: StartOptions = {},
+): Promise<ServerProcess> {
+  const file = join(scratch(), 'sentinel.conf');
+  const lines = [
+    'bind 127.0.0.1',
+    ...(id === undefined ? [] : [`sentinel myid ${id}`]),
+    `sentinel monitor ${name} ${host} ${port} 2`,
+    `sentinel down-after-milliseconds ${name} ${downAfterMs}`,
+    // Sentinel starts no second failover within twice this time.
+    `sentinel failover-timeout ${name} 3000`,
+  ];
+  writeFileSync(file, `${lines.join('\n')}\n`);
+  return startServer('redis-server', [file, '--sentinel'], options);
 }
 
 export interface Finished {

@@ -21,6 +21,7 @@ export interface ShardSetup extends Pick<MachineShard, 'count' | 'machineSecret'
 export interface ShardState {
   readonly nodeId: string;
   readonly whyNotReady: string | undefined;
+  readonly isCutOff: boolean;
   /** Whether it stores keys, or writes that it has yet to deliver. */
   readonly holdsData: boolean;
   /** How far the archive is behind its WAL. It is 0 without an archive. */
@@ -44,6 +45,8 @@ export interface ShardCalls {
   run(words: readonly Uint8Array[]): Promise<ShardReply>;
   state(): ShardState;
   metrics(): Promise<Metric[]>;
+  /** Announces that the machine is going to stop. */
+  retire(): void;
   /** Answers the commands that are running, and disconnects the clients. */
   closeClients(now: boolean): Promise<void>;
   /** The process exits instead of answering, unless it fails to stop cleanly. */

@@ -94,6 +94,7 @@ class Shard implements ShardCalls {
     return {
       nodeId: node.server.nodeId,
       whyNotReady: node.whyNotReady(),
+      isCutOff: cluster.isCutOff,
       holdsData: node.holdsData(),
       archiveLagMs: node.archiveLagMs(),
       machines: byMachine(members).size,
@@ -108,6 +109,10 @@ class Shard implements ShardCalls {
 
   openClients(): Promise<void> {
     return this.node.openClients();
+  }
+
+  retire(): void {
+    this.running?.retire();
   }
 
   async closeClients(now: boolean): Promise<void> {

@@ -216,6 +216,18 @@ export class Supervisor implements Served {
     return undefined;
   }
 
+  /** A shard that has ended has closed its connections, but one that hangs keeps them. */
+  async isFailing(): Promise<boolean> {
+    const states = await this.askAll((channel) => channel.call('state'));
+    return states.some(
+      ({ shard, answer, wasServing }) => shard.index < this.options.count && (answer?.isCutOff ?? wasServing),
+    );
+  }
+
+  retire(): void {
+    void this.askAll((channel) => channel.call('retire'));
+  }
+
   /** No shard stops before all have answered their clients, because a command may need any of them. */
   async close(now: boolean): Promise<void> {
     this.isStopping = true;

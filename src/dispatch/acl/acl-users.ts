@@ -31,6 +31,7 @@ export const USERS_KEY: Uint8Array = utf8('users');
 interface UsersServer extends RevokingServer {
   readonly keyspace: Keyspace;
   readonly clients: ReadonlyMap<number, Client>;
+  readonly pubsub: { drop(client: Client): void };
   /** The table of commands; empty until it is complete. */
   readonly commands: readonly AnyCommand[];
 }
@@ -98,6 +99,7 @@ export class AclUsers {
 
   /** Logs the client in as this user. */
   become(client: Client, user: AclUser): void {
+    if (!client.authenticated) this.server.pubsub.drop(client);
     client.user = user.name;
     client.permissions = user.isEverything ? undefined : user;
     client.authenticated = true;
@@ -187,6 +189,7 @@ export class AclUsers {
     if (standard?.isOn === true && standard.isOpen) return;
     for (const client of this.server.clients.values()) {
       if (!this.unasked.has(client)) continue;
+      this.server.pubsub.drop(client);
       client.authenticated = false;
       client.connection.authenticated = false;
     }

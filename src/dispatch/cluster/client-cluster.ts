@@ -32,6 +32,8 @@ export class ClientCluster {
   level: Level | undefined = undefined;
   /** The consistency level for the next command only, set by KV.WITH. */
   once: Level | undefined = undefined;
+  /** Whether a command has run at a level that may need no majority. */
+  hasUsedWeakLevel = false;
   /**
    * The client is treated as `redis-cli --cluster` until its count of commands exceeds this number (shard.ts).
    */

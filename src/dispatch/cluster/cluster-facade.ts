@@ -1,6 +1,7 @@
 /** The view of the cluster that the commands CLUSTER and KV.MEMBERS use. */
 
 import type { Bus } from '../../cluster/bus.ts';
+import { isMajorityOfMachines } from '../../cluster/machines.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { aboutOf, type Membership } from '../../cluster/membership.ts';
 import type { MemberPorts } from '../../cluster/member-ports.ts';
@@ -128,6 +129,16 @@ export class ClusterFacade {
     const sinceMs = this.lostSinceMs.get(name) ?? nowMs;
     this.lostSinceMs.set(name, sinceMs);
     return nowMs - sinceMs < SHOWN_GRACE_MS && !this.membership.isGone(name);
+  }
+
+  /** Machines are counted rather than slots, or the loss of a few slots would take every node out of service. */
+  get hasMajority(): boolean {
+    return isMajorityOfMachines(this.topology?.members ?? [], ({ id }) => this.isHealthy(id));
+  }
+
+  /** Whether this node has lacked a majority for so long that its clients should use another. */
+  get isCutOff(): boolean {
+    return this.topology !== undefined && !isMajorityOfMachines(this.topology.members, ({ id }) => this.isShown(id));
   }
 
   /** Whether the member is recovering writes that it may have lost. It does not vote in the meantime. */

@@ -75,15 +75,30 @@ export class ClusterLevels implements RowPolicies {
   }
 
   levelOf(client: Client, row: RowName, isRead: boolean): Level {
-    const { named } = client.cluster;
-    if (named !== undefined) return named;
-    return isRead && client.readonly ? ONE : this.levelOfKey(row);
+    const { cluster } = client;
+    return this.used(cluster, cluster.named ?? (isRead && client.readonly ? ONE : this.levelOfKey(row)));
   }
 
   /** Returns a function that gives the level at which the client's current command reads each key. */
   ofReads({ cluster, readonly }: Client): (row: RowName) => Level {
     const named = cluster.named ?? (readonly ? ONE : undefined);
-    return (row) => named ?? this.levelOfKey(row);
+    return (row) => this.used(cluster, named ?? this.levelOfKey(row));
+  }
+
+  /** Whether the client has chosen or used a level at which a node may serve it without a majority, or does so for `row`. */
+  isWeakFor({ cluster, readonly }: Client, row?: RowName): boolean {
+    const level = cluster.named ?? (row === undefined ? this.defaultLevel : this.levelOfKey(row));
+    return cluster.hasUsedWeakLevel || readonly || this.isWeak(level);
+  }
+
+  private used(cluster: Client['cluster'], level: Level): Level {
+    if (level !== QUORUM && this.isWeak(level)) cluster.hasUsedWeakLevel = true;
+    return level;
+  }
+
+  private isWeak({ writeNeeds, r = 0 }: Level): boolean {
+    const replicas = this.view.topology?.replicas ?? 1;
+    return writeNeeds(replicas) === 'fewer' || (r > 0 && 2 * r <= replicas);
   }
 
   /** Returns the level of the policy with the longest prefix of the key, or else the server's default. */

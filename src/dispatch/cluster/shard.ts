@@ -22,6 +22,8 @@
  * - In any one layout each slot has exactly one master, so the shards add up to the keyspace.
  * - MOVED points to a replica that is earlier in the slot's replica list, so redirects cannot loop. Until a slot has
  *   had its master for `MOVED_DELAY_MS`, the command is run without a redirect.
+ * - A node that is cut off also redirects (wiring/cut-off.ts), but only to one that does not reach it, and so does not
+ *   redirect back.
  */
 
 import type { SlotRange as CoveredRange } from '../../repl/replica/slot-list.ts';

@@ -53,6 +53,8 @@ export const PUBSUB_ROUTES = hook<PubSubRoutes>('pubsub routes', 'cluster');
 
 export class PubSubFeed {
   readonly topics = new Topics<Client>();
+  /** The subscriptions of guests (sentinel-port.ts) are kept apart, so that no application's message can reach them. */
+  private readonly guestTopics = new Topics<Client>();
   private readonly routesHook: Hooked<PubSubRoutes>;
   private readonly followersHook: Hooked<PubSubFollowers>;
   private readonly writer = new ByteWriter();
@@ -116,6 +118,23 @@ export class PubSubFeed {
     return told;
   }
 
+  /** Delivers to this node's subscribers with or without TLS, guests included. The two kinds are told different ports. */
+  deliverSentinelEvent(channel: Uint8Array, message: Uint8Array, isTls: boolean): void {
+    const send = (subscribers: Iterable<Client>, ...head: Uint8Array[]): void => {
+      const chosen = [...subscribers].filter(({ connection }) => connection.portKind.isTls === isTls);
+      this.push(new Set(chosen), new PushReply([...head, channel, message]), false);
+    };
+    for (const topics of [this.topics, this.guestTopics]) {
+      send(topics.subscribersOf(topicKind.CHANNEL, channel) ?? [], MESSAGE);
+      topics.eachMatch(channel, (pattern, subscribers) => send(subscribers, PATTERN_MESSAGE, pattern));
+    }
+  }
+
+  /** Requires: a client is dropped before it logs in for the first time, or loses its login. */
+  topicsOf(client: Client): Topics<Client> {
+    return client.authenticated ? this.topics : this.guestTopics;
+  }
+
   /** Handles a notice from another node. Throws `DamagedError`. */
   arrived(payload: Uint8Array): void {
     const reader = new ByteReader(payload);
@@ -129,7 +148,7 @@ export class PubSubFeed {
   /** The connection is closed, or was reset. */
   drop(client: Client): void {
     if (client.subscriptions === undefined) return;
-    this.topics.unsubscribeAll(client);
+    this.topicsOf(client).unsubscribeAll(client);
     client.noteFeeds();
   }
 

@@ -1,12 +1,9 @@
 /** Redis as a primary with two replicas and three Sentinels. The events happen to the current primary. */
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { must } from '../../../src/util/assert.ts';
-import { startRedis } from '../../support/redis-process.ts';
-import { scratch } from '../../support/scratch.ts';
-import { type ServerProcess, startServer } from '../../support/server-process.ts';
+import { startRedis, startRedisSentinel } from '../../support/redis-process.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { kill, type Load, pause, RespRequests, type Subject } from './subject.ts';
 
@@ -50,14 +47,5 @@ export async function startSentinelSubject(load: Load): Promise<Subject> {
 }
 
 function startSentinel({ host, port }: ServerProcess): Promise<ServerProcess> {
-  const file = join(scratch(), 'sentinel.conf');
-  const lines = [
-    'bind 127.0.0.1',
-    `sentinel monitor ${NAME} ${host} ${port} 2`,
-    `sentinel down-after-milliseconds ${NAME} ${DOWN_AFTER_MS}`,
-    // Sentinel starts no second failover within twice this time.
-    `sentinel failover-timeout ${NAME} 3000`,
-  ];
-  writeFileSync(file, `${lines.join('\n')}\n`);
-  return startServer('redis-server', [file, '--sentinel'], {});
+  return startRedisSentinel({ name: NAME, host, port, downAfterMs: DOWN_AFTER_MS });
 }

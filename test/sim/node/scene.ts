@@ -52,6 +52,7 @@ import { TalliesCompany } from './tallies-company.ts';
 import { Trouble } from './trouble.ts';
 import { CACHE_DIRECTIVES, CacheCompany } from './cache-company.ts';
 import { PoliciesCompany } from './policies-company.ts';
+import { MasterWatch } from './master-watch.ts';
 import { BroadcastsCompany } from './broadcasts-company.ts';
 import { CallLog } from './call-log.ts';
 import { FailingNodes, WARM_UP_MS } from './failing-nodes.ts';
@@ -246,6 +247,7 @@ class Scene extends SimCluster {
       this.note(`swarm ${JSON.stringify(this.swarm)}`);
       await this.form();
       if (this.violations.length === 0) {
+        const masters = new MasterWatch(this);
         await this.live();
         await this.heal();
         this.offences = offencesOf(this.callLog.calls, this.failing.outages);
@@ -253,6 +255,7 @@ class Scene extends SimCluster {
         const judged = this.swarm.losesWrites ? [] : this.companies;
         for (const company of judged) await this.loop.settle(company.finish(this.auditor));
         await this.converge();
+        await masters.finish(this.swarm.failures && this.failing.outages);
         // What was deleted must not be back.
         if (this.swarm.purges) await this.readFinally();
         for (const writer of this.hintWriters) await this.loop.settle(writer.finish());

@@ -49,9 +49,9 @@ export class SimCluster implements MachineWorld {
   }
 
   /** Opens a connection from the operator to a machine. */
-  connectTo(name: string, events: RespEvents): RespClient {
+  connectTo(name: string, events: RespEvents, port = CLIENT_PORT): RespClient {
     const { network, host, life } = this.operator;
-    return new RespClient(network.of(host, life), { host: name, port: CLIENT_PORT }, events);
+    return new RespClient(network.of(host, life), { host: name, port }, events);
   }
 
   /** Lets time pass in steps until the condition holds. Returns false if it does not within the time. */
