@@ -214,13 +214,16 @@ export class PeerDelays {
     }
   }
 
-  /** Chooses as many of the accused nodes as can be spared. Those that are overdue now go before those on probation. */
+  /**
+   * Chooses as many of the accused nodes as can be spared. Those that are still slow go before those on probation. Two slow
+   * ones must not take turns, or a request would be hedged from one to the other until its time is up.
+   */
   choose(): void {
     const { self, spareNodes } = this.options;
     const peers = this.connected();
     const accused = peers.filter(({ timing }) => timing.isAccused || timing.news.isLogLagging);
     const rankOf = ({ timing, name }: TimedPeer): number =>
-      4 * Number(timing.isOverdue) + 2 * Number(timing.news.isLogLagging) + Number(this.isLate(name));
+      4 * Number(timing.isSlow) + 2 * Number(timing.news.isLogLagging) + Number(this.isLate(name));
     const slow = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
     const accusers = peers.filter(({ timing }) => timing.news.findsUsLate);
     // A node with a slow network finds healthy peers late. If it named as many as can be spared beside itself, all

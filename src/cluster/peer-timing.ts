@@ -95,6 +95,11 @@ export class PeerTiming {
     return this.phase === 'pinged' && this.waitedMs >= this.patienceMs;
   }
 
+  /** Unlike `isOverdue`, this also holds between an overdue PING and the next prompt answer. */
+  get isSlow(): boolean {
+    return this.isOverdue || this.overdueUntilMs > this.promptAtMs;
+  }
+
   /** Takes a request that has been written. */
   asked(requestId: number, nowMs: number): void {
     this.nextId = requestId;

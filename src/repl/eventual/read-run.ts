@@ -22,6 +22,7 @@ export class ReadRun implements Run {
   private readonly done: ReadDone;
   private tally!: Tally;
   private round = 0;
+  private roundEndMs = 0;
   private ranked: readonly MemberId[] = [];
   /**
    * At level `local-quorum`, the number of replicas in this node's data centre, which come first in `ranked` and are
@@ -75,12 +76,16 @@ export class ReadRun implements Run {
     } else if (missing > 0) {
       this.askUpTo(this.ranked.length);
       this.dueMs = Math.min(this.deadlineMs, nowMs + WRITE_PHASE_MS);
+    } else if (this.failed === 0 && nowMs < this.roundEndMs) {
+      // A new round would ignore the answers that are on their way, so a slow replica could never be heard.
+      this.dueMs = Math.min(this.deadlineMs, nowMs + this.levels.coordinator.hedgeAfterMs(this.ranked));
     } else this.ask();
   }
 
   private ask(): void {
     const { levels } = this;
     this.round++;
+    this.roundEndMs = levels.nowMs() + WRITE_PHASE_MS;
     const replicas = levels.view.replicas(slotOfRow(this.row));
     const tally = (this.tally = tallyOf(replicas));
     // A replica to which the slot is still moving may lack rows. It is asked only if the current replicas are not

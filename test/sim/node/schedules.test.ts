@@ -9,3 +9,12 @@ for (const name of Object.keys(schedules) as ScheduleName[]) {
     assert.equal(await schedules[name](seed), undefined);
   });
 }
+
+// Which of the two slow replicas is late, and when, differs from seed to seed.
+scenario(
+  'reads at quorum and at all outlast two replicas that have just become slow',
+  async (seed) => {
+    assert.equal(await schedules.lateLoneRead(seed + 1), undefined);
+  },
+  4,
+);
