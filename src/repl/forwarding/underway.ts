@@ -23,6 +23,9 @@ const FORWARD_TIMEOUT_MS = 600;
  */
 const RUN_BYTES_PER_MS = 250;
 
+/** The same for bytes that it only receives and copies. */
+const COPIED_BYTES_PER_MS = 8_000;
+
 /** Each hedge of a request makes the next one wait this many times as long. */
 const HEDGE_BACKOFF = 8;
 
@@ -43,6 +46,8 @@ export interface ForwardTask {
   readonly firstRow?: RowName;
   /** The home slot of the lease, if the request is for one. */
   readonly anchor?: number;
+  /** How many bytes of the request are known to be only copied, as a long string is. */
+  readonly copiedBytes?: number;
   /** Called before the request is sent again. If it returns false, `runHere` is called instead. */
   redirect?(member: MemberId): boolean;
   /**
@@ -118,7 +123,8 @@ export class Underway implements Outgoing {
 
   /** How long the coordinator may be blocked by running the request. */
   get runMs(): number {
-    return Math.floor(this.request.length / RUN_BYTES_PER_MS);
+    const { copiedBytes = 0 } = this.task;
+    return Math.floor((this.request.length - copiedBytes) / RUN_BYTES_PER_MS + copiedBytes / COPIED_BYTES_PER_MS);
   }
 
   /**

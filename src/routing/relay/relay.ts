@@ -44,6 +44,8 @@ import { failureText } from '../../commands/errors-cluster.ts';
 /** A parcel takes no request that would bring it above this many commands, or bytes of arguments. */
 const MAX_COMMANDS = 256;
 const MAX_BYTES = 32 * 1024;
+/** Beyond this many bytes for each argument, a command on strings only copies. */
+const SHORT_ARGUMENT_BYTES = 64;
 const NONE: readonly never[] = [];
 
 export interface Relayed {
@@ -231,6 +233,7 @@ class SentParcel implements ForwardTask {
   lease: LeaseAddress;
   deadlineMs = Infinity;
   hasScripts = false;
+  copiedBytes = 0;
   private readonly relay: CommandRelay;
   private commands = 0;
   private bytes = 0;
@@ -248,15 +251,19 @@ class SentParcel implements ForwardTask {
 
   /** Returns false if the parcel is full. */
   add(request: RelayRequest): boolean {
+    let copiedBytes = 0;
     for (const step of request.steps) {
       this.commands += step.length;
       for (const { command, args } of step) {
-        this.bytes += args.byteLength;
+        const { byteLength, count } = args;
+        this.bytes += byteLength;
+        if (command.doc.group === 'string') copiedBytes += Math.max(0, byteLength - SHORT_ARGUMENT_BYTES * count);
         this.hasScripts ||= isScript(command);
       }
     }
     if (this.requests.length > 0 && (this.commands > MAX_COMMANDS || this.bytes > MAX_BYTES)) return false;
     this.requests.push(request);
+    this.copiedBytes += copiedBytes;
     this.deadlineMs = Math.min(this.deadlineMs, request.deadlineMs);
     return true;
   }

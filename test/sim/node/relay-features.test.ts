@@ -122,3 +122,13 @@ scenario('relayed writes are evicted', async (seed) => {
   const [size] = await relayed(load, 'DBSIZE');
   assert.ok(Number(size?.slice(1)) < 300, `${size} keys are left`);
 });
+
+scenario('a long string does not keep its parcel at a paused leaseholder', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(HOLDER);
+  stage.machines[HOLDER]?.pause();
+  const startMs = stage.nowMs;
+  assert.equal(await stage.ask(0, 'MSET', 'x', 'v'.repeat(150_000), 'y', 'v'.repeat(150_000)), '+OK');
+  assert.ok(stage.nowMs - startMs < 250, `it took ${stage.nowMs - startMs} ms of simulated time`);
+});
