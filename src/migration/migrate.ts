@@ -19,6 +19,7 @@ import { RemoteError, RemoteServer } from './remote-server.ts';
 
 /** A key that is written all the time is sent so often. */
 const MAX_TRIES = 20;
+const NO_KEY = new SimpleString('NOKEY');
 
 export async function migrateKeys(
   server: Server,
@@ -29,12 +30,13 @@ export async function migrateKeys(
   const { host, port, user, password, timeoutMs } = request;
   const { network, timers } = server.env;
   const address = { host, port, user, password, ...(tls === undefined ? {} : { tls }) };
+  const stream = new LocalStream(server, dispatcher);
+  stream.client.database = request.ownDatabase;
+  if (!(await hasAny(stream, request.keys))) return NO_KEY;
   const target = await RemoteServer.connect(network, address).catch((error: unknown) => {
     throw new CommandError(`IOERR error or timeout connecting to the client: ${messageOf(error)}`);
   });
   try {
-    const stream = new LocalStream(server, dispatcher);
-    stream.client.database = request.ownDatabase;
     const migration = new Migration(stream, target, request);
     const moving = migration.run();
     moving.catch(() => undefined);
@@ -48,6 +50,11 @@ export async function migrateKeys(
   } finally {
     target.close();
   }
+}
+
+async function hasAny(stream: LocalStream, keys: readonly Uint8Array[]): Promise<boolean> {
+  for (const key of keys) if ((await stream.ask(undefined, wordsOf(['EXISTS', key]))) !== 0) return true;
+  return false;
 }
 
 class Migration {
@@ -66,20 +73,29 @@ class Migration {
   async run(): Promise<Reply> {
     const { keys, database } = this.request;
     let moved = 0;
+    let refusal: RemoteError | undefined;
     try {
       const format = await this.formatOfTarget();
       await this.target.call('SELECT', String(database));
       for (const key of keys) {
-        if (await this.move(key, format)) moved++;
+        try {
+          if (await this.move(key, format)) moved++;
+        } catch (error) {
+          // As in Redis, a key that the target refuses stays here, and the others still move.
+          if (!(error instanceof RemoteError)) throw error;
+          refusal ??= error;
+          await this.ask('UNWATCH');
+        }
         this.handled++;
       }
+      if (refusal !== undefined) throw refusal;
     } catch (error) {
       if (error instanceof RemoteError)
         throw new CommandError(`ERR Target instance replied with error: ${error.message}`);
       if (error instanceof CommandError) throw error;
       throw new CommandError(`IOERR ${messageOf(error)}`);
     }
-    return moved === 0 ? new SimpleString('NOKEY') : OK;
+    return moved === 0 ? NO_KEY : OK;
   }
 
   private async formatOfTarget(): Promise<Format | undefined> {

@@ -113,6 +113,23 @@ test(
   },
 );
 
+test(
+  'MIGRATE moves the keys after a refused one, and needs no target without keys',
+  needs('redis-server'),
+  async () => {
+    const [kvorum, redis] = [await start(startKvorum({})), await start(startRedis({}))];
+    await ask(kvorum, 'MSET', 'a', 1, 'b', 2, 'c', 3);
+    await ask(redis, 'SET', 'b', 'taken');
+    const migrate = (...keys: string[]): Promise<unknown> =>
+      ask(kvorum, 'MIGRATE', '127.0.0.1', redis.port, '', 0, 10_000, 'KEYS', ...keys);
+    assert.match(JSON.stringify(await migrate('a', 'b', 'c').catch(String)), /BUSYKEY/);
+    assert.deepEqual(await ask(redis, 'MGET', 'a', 'b', 'c'), ['1', 'taken', '3']);
+    assert.deepEqual(await ask(kvorum, 'KEYS', '*'), ['b']);
+    await redis.stop();
+    assert.match(JSON.stringify(await migrate('a', 'c')), /NOKEY/);
+  },
+);
+
 test('BGSAVE and redis-cli --rdb make files that redis-server loads', needs('redis-server', 'redis-cli'), async () => {
   const kvorum = await start(startKvorum({}));
   await ask(kvorum, 'RPUSH', 'list', 1, 'b');
