@@ -75,7 +75,8 @@ function lowerHelperPriority(): void {
     // Thread ids ascend, unless they have wrapped around. Then the order is unknown.
     threads.sort((a, b) => a - b);
     if (threads[0] !== process.pid) return;
-    const poolFlag = process.execArgv.findLast((flag) => flag.startsWith('--v8-pool-size='));
+    const flags = [...(process.env['NODE_OPTIONS']?.split(' ') ?? []), ...process.execArgv];
+    const poolFlag = flags.findLast((flag) => flag.startsWith('--v8-pool-size='));
     const helpers = Number(poolFlag?.split('=')[1] ?? USUAL_HELPERS);
     for (const thread of threads.slice(FIRST_HELPER, FIRST_HELPER + helpers)) setPriority(thread, nice);
   } catch {
