@@ -8,7 +8,6 @@ import { aclLines } from './acl-file.ts';
 import { DEFAULT_USER } from '../dispatch/acl/acl-users.ts';
 import type { Args } from '../commands/args.ts';
 import type { Setting } from '../dispatch/machine.ts';
-import type { Server } from '../dispatch/server-state.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { CommandError, SYNTAX_ERROR } from '../commands/errors.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
@@ -43,26 +42,15 @@ async function set(_view: View, args: Args, context: ServerContext): Promise<Rep
 
 /** Sets directives on the whole machine, and under `emulate-standalone` shares them. Rejects with a `CommandError`. */
 export async function setDirectives({ client, server }: ServerContext, settings: readonly Setting[]): Promise<void> {
+  const { machine, config, env } = server;
   const cluster = oneServerFor(client, server);
-  const names = settings.map(([name]) => name);
-  const before = cluster === undefined ? [] : server.config.matching(names);
-  await setAtMachine(server, settings);
   try {
-    await cluster?.shareSettings(names);
-  } catch (thrown) {
-    await setAtMachine(server, before);
-    throw thrown;
-  }
-}
-
-async function setAtMachine({ machine, config, env }: Server, settings: readonly Setting[]): Promise<void> {
-  if (machine.shard !== undefined) {
-    const refusal = await machine.shard.setConfig(settings);
-    if (refusal !== undefined) throw new CommandError(refusal);
-    return;
-  }
-  try {
-    for (const note of await config.set(settings)) env.log.warn(note);
+    const own = cluster === undefined ? settings : await cluster.shareSettings(settings);
+    if (machine.shard === undefined) for (const note of await config.set(own)) env.log.warn(note);
+    else {
+      const refusal = await machine.shard.setConfig(own);
+      if (refusal !== undefined) throw new CommandError(refusal);
+    }
   } catch (error) {
     throw error instanceof ConfigSetError ? new CommandError(error.message) : error;
   }

@@ -230,6 +230,15 @@ export class Config {
     replaceFile(disk, this.path, rewriteText({ file, options: ALL, values: this.current, aliases: ALIASES, users }));
   }
 
+  /** Checks the pairs as `set` does, and returns them with the options' own names and with whole values. Throws `ConfigSetError`. */
+  preview(pairs: readonly (readonly [name: string, value: string])[]): [name: string, value: string][] {
+    return Array.from(this.plan(pairs), ([name, value], i) => {
+      const option = ALL.get(name) as Option<unknown>;
+      // Several words may change only a part of a value. A single one is kept, since CONFIG GET hides some event classes.
+      return [name, option.manyWords ? option.format(value) : (pairs[i]?.[1] ?? '')];
+    });
+  }
+
   /** The values after a CONFIG SET, by name; throws without changing anything. */
   private plan(pairs: readonly (readonly [string, string])[]): Map<string, unknown> {
     const changes = new Map<string, unknown>();

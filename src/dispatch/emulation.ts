@@ -4,7 +4,7 @@ import { ErrorReply } from '../commands/reply.ts';
 import type { Config } from '../config/config.ts';
 import type { Client } from './client.ts';
 import { hook } from '../util/hooks.ts';
-import type { ShardReply } from './machine.ts';
+import type { Setting, ShardReply } from './machine.ts';
 import type { RemoteRedirect } from './pubsub/tracking.ts';
 
 /** A connection of this name sees the cluster as it is. Kvorum's own tools take it. */
@@ -27,8 +27,8 @@ export function isEmulatedFor({ connection, name }: Client, config: Config): boo
 export interface OneServer {
   /** Runs a command at the reachable members of other machines. One that does not answer counts as an error. */
   runOnOthers(words: readonly Uint8Array[]): Promise<ShardReply[]>;
-  /** Gives all members this node's values of those directives that applications change. Rejects without a majority. */
-  shareSettings(names: readonly string[]): Promise<void>;
+  /** Checks all settings, makes those of applications at all members, and returns the others. Rejects without a majority. */
+  shareSettings(settings: readonly Setting[]): Promise<readonly Setting[]>;
   /** Puts the client into MONITOR, once the reachable members send their lines. */
   monitor(client: Client): Promise<void>;
   findRedirect(id: number): Promise<RemoteRedirect | undefined>;

@@ -56,7 +56,7 @@ export const oneServerModule = defineClusterModule({
           .filter(({ id }) => keeper.isHealthy(id) && keeper.supports(id, 'one-server'));
         return Promise.all(others.map(async ({ id }) => (await peers.ask(id, SERVER_COMMAND, words)) ?? SILENT));
       },
-      shareSettings: (names) => settings.share(names),
+      shareSettings: (given) => settings.share(given),
       monitor: (client) => monitors.add(client),
       findRedirect: (id) => redirects.find(id),
     });

@@ -8,6 +8,7 @@ import { ALIASES } from '../../config/redis-options.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { SharedValue } from '../../dispatch/shared/shared-value.ts';
 import { must } from '../../util/assert.ts';
+import type { Setting } from '../../dispatch/machine.ts';
 
 const SHARED_NAMES: ReadonlySet<string> = new Set([
   'notify-keyspace-events',
@@ -49,18 +50,27 @@ export class SharedSettings {
     });
   }
 
-  async share(given: readonly string[]): Promise<void> {
+  /** This node too takes the values only from the register, so that a refused or overtaken one leaves no trace. */
+  async share(given: readonly Setting[]): Promise<readonly Setting[]> {
     const { config } = this.server;
-    const names = given.map((name) => ALIASES[name.toLowerCase()] ?? name.toLowerCase()).filter(isShared);
-    if (names.length === 0) return;
-    const values = config.matching(names);
-    const configured = new Map(Config.of(config.source).matching(names));
+    const values = config.preview(given).filter(([name]) => isShared(name));
+    if (values.length === 0) return given;
+    const names = values.map(([name]) => name);
+    const fresh = Config.of(config.source);
+    const configured = new Map(fresh.matching(names));
+    await fresh.set(values);
+    const wanted = new Map(fresh.matching(names));
     await must(this.shared, 'an emulating node follows the settings').change((before) => {
       const after = { ...before };
       for (const [name, value] of values)
-        after[name] = { value, serial: (before[name]?.serial ?? 0) + 1, isConfigured: value === configured.get(name) };
+        after[name] = {
+          value,
+          serial: (before[name]?.serial ?? 0) + 1,
+          isConfigured: wanted.get(name) === configured.get(name),
+        };
       return after;
     });
+    return given.filter(([name]) => !isShared(ALIASES[name.toLowerCase()] ?? name.toLowerCase()));
   }
 
   private take(settings: Settings): void {
@@ -74,9 +84,8 @@ export class SharedSettings {
 
   private async apply(directive: string, value: string): Promise<void> {
     const { config, env } = this.server;
-    if (config.matching([directive])[0]?.[1] === value) return;
     try {
-      await config.set([[directive, value]]);
+      for (const note of await config.set([[directive, value]])) env.log.warn(note);
       env.log.info('this node took over a setting of the cluster', { event: 'config', directive, value });
     } catch (thrown) {
       if (!(thrown instanceof ConfigSetError)) throw thrown;

@@ -9,9 +9,11 @@ import type { Cost } from './rig.ts';
 
 const TABLE = 'test/sim/cost/patterns.txt';
 
-const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write]
+const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write] [--emulate]
 
-Prints the lines that differ from ${TABLE}. --write rewrites the whole table.`;
+Prints the lines that differ from ${TABLE}. --write rewrites the whole table.
+--emulate sets emulate-standalone, and lists the lines with a count that is more than a tenth higher. It passes no
+verdict, because any further message changes the schedule, and with it the counts of contended patterns.`;
 
 const COLUMNS: readonly (readonly [title: string, count: keyof Cost, decimals: number])[] = [
   ['round trips', 'roundTrips', 1],
@@ -26,11 +28,23 @@ function lineOf(pattern: string, shape: string, cells: readonly string[]): strin
   return pattern.padEnd(18) + shape.padEnd(5) + cells.map((cell) => cell.padStart(17)).join('');
 }
 
+function hasRisen(line: string, before: string): boolean {
+  const [now = [], then = []] = [line, before].map((each) => each.split(/ +/).slice(2).map(Number));
+  return now.some((count, i) => count > 1.1 * (then[i] ?? 0));
+}
+
 const { values } = commandLine(HELP, {
-  options: { only: { type: 'string' }, shapes: { type: 'string' }, write: { type: 'boolean', default: false } },
+  options: {
+    only: { type: 'string' },
+    shapes: { type: 'string' },
+    write: { type: 'boolean', default: false },
+    emulate: { type: 'boolean', default: false },
+  },
 });
 const isWhole = values.only === undefined && values.shapes === undefined;
 if (values.write && !isWhole) refuse('--write needs all patterns and shapes');
+if (values.write && values.emulate) refuse('the table has the counts without --emulate');
+const flags = values.emulate ? ['--emulate-standalone', 'yes'] : [];
 useSlots(256);
 // The product is loaded only after it has been patched.
 const { costOfStep, SHAPES } = await import('./pattern-counts.ts');
@@ -45,23 +59,28 @@ const lines = [
     COLUMNS.map(([title]) => title),
   ),
 ];
+let differing = 0;
 console.log(`  ${lines[0]}`);
 for (const [name, pattern] of chosenPatterns(values.only)) {
   for (const shape of values.shapes?.split(',') ?? Object.keys(SHAPES)) {
-    const cost = await costOfStep(pattern, SHAPES[shape] ?? refuse(`there is no shape ${shape}`));
+    const cost = await costOfStep(pattern, { ...(SHAPES[shape] ?? refuse(`there is no shape ${shape}`)), flags });
     const line = lineOf(
       name,
       shape,
       COLUMNS.map(([, count, decimals]) => cost[count].toFixed(decimals)),
     );
     const before = recorded.find((each) => each.startsWith(lineOf(name, shape, [])));
-    if (line !== before) console.log(`${before === undefined ? '' : `- ${before}\n`}+ ${line}`);
+    const differs = values.emulate ? hasRisen(line, before ?? '') : line !== before;
+    if (differs) differing++;
+    if (differs) console.log(`${before === undefined ? '' : `- ${before}\n`}+ ${line}`);
     lines.push(line);
   }
 }
 
 if (values.write) writeFileSync(ROOT + TABLE, `${lines.join('\n')}\n`);
-else if (lines.every((line) => recorded.includes(line)) && (!isWhole || lines.length === recorded.length)) {
+else if (values.emulate) {
+  console.log(`In ${differing} of ${lines.length - 1} lines a count is more than a tenth higher.`);
+} else if (lines.every((line) => recorded.includes(line)) && (!isWhole || lines.length === recorded.length)) {
   console.log(`All ${lines.length - 1} lines are as recorded.`);
 } else {
   console.log(`The counts differ from ${TABLE}. If that is intended, run: npm run suite -- cost:patterns --write`);

@@ -33,6 +33,7 @@ const DELETIONS_CHANCE = 0.25;
 const FILTERS_CHANCE = 0.1;
 const VECTORS_CHANCE = 0.15;
 const CHANGES_CHANCE = 0.25;
+const ONE_SERVER_CHANCE = 0.2;
 const SPREAD_CHANCE = 0.3;
 
 export function hasLinkedCentres(seed: number): boolean {
@@ -74,6 +75,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
   if (new Prng(seed).split('filters').chance(FILTERS_CHANCE)) drawn.push('filters');
   if (new Prng(seed).split('vectors').chance(VECTORS_CHANCE)) drawn.push('vectors');
   if (new Prng(seed).split('changes').chance(CHANGES_CHANCE)) drawn.push('changes');
+  if (new Prng(seed).split('one server').chance(ONE_SERVER_CHANCE)) drawn.push('one-server');
   // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
   const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');
   const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(

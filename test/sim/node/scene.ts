@@ -58,6 +58,7 @@ import { CallLog } from './call-log.ts';
 import { FailingNodes, WARM_UP_MS } from './failing-nodes.ts';
 import { type Offence, offencesOf, type Outage } from './one-failure.ts';
 import { ServicesCompany } from './services-company.ts';
+import { OneServerCompany } from './one-server-company.ts';
 
 export interface SceneOptions {
   readonly seed: number;
@@ -129,6 +130,7 @@ const companyOf = {
   cache: CacheCompany,
   services: ServicesCompany,
   broadcasts: BroadcastsCompany,
+  'one-server': OneServerCompany,
 } as const satisfies Readonly<Record<CompanyName, unknown>>;
 
 /** Within this the product must serve at first, and again once nothing goes wrong. */
@@ -286,6 +288,7 @@ class Scene extends SimCluster {
         hasSmallPieces: swarm.companies.includes('pieces'),
         directives: {
           ...(swarm.companies.includes('cache') ? CACHE_DIRECTIVES : {}),
+          ...(swarm.companies.includes('one-server') ? { 'emulate-standalone': 'yes' } : {}),
           ...(swarm.ingests === true ? { 'ingest-min-size': '1' } : {}),
           ...(swarm.blobValueBytes === undefined ? {} : { 'blob-min-value-size': String(swarm.blobValueBytes) }),
         },

@@ -38,6 +38,7 @@ export type CompanyName =
   | 'policies'
   | 'services'
   | 'broadcasts'
+  | 'one-server'
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
