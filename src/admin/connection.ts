@@ -115,9 +115,7 @@ function resetClient(server: Server, client: Client): void {
   client.cluster.reset();
   client.noEvict = false;
   client.noTouch = false;
-  client.user = DEFAULT_USER;
-  client.authenticated = false;
-  client.connection.authenticated = false;
+  server.users.logOut(client);
   const standard = server.users.find(DEFAULT_USER);
   if (standard !== undefined && isOpenToAll(server)) server.users.become(client, standard);
 }

@@ -3,7 +3,7 @@
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { isAtSentinelPort, isGuest } from '../dispatch/sentinel-port.ts';
-import { isReadyCheck, sentinelFields } from './sentinel.ts';
+import { isReadyCheck, modeFor, sentinelFields } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import type { Client } from '../dispatch/client.ts';
 import { coverageOf } from '../dispatch/cluster/shard.ts';
@@ -147,6 +147,8 @@ export function infoOf(server: Server, args: Args, client?: Client): string {
 
 function info(_view: View, args: Args, { client, server }: ServerContext): Reply {
   const text = infoOf(server, args, client);
+  // A Sentinel sends a bulk string in RESP3 too.
+  if (modeFor(server, client) === 'sentinel') return text;
   if (args.count > 1) return new VerbatimReply('txt', text);
   const omitsRole = isReadyCheck(client);
   client.cluster.infoAt = client.commandsRun;

@@ -16,6 +16,8 @@ import { defineClusterModule } from '../kernel/module.ts';
 import { clusterFacadeModule } from './cluster-facade.ts';
 
 const SWEEP_MS = 1_000;
+const SLOT_MAPS: ReadonlySet<string> = new Set(['slots', 'shards']);
+const NO_MAP = new ErrorReply('CLUSTERDOWN this node reaches no majority; ask another for the slot map');
 
 export const cutOffModule = defineClusterModule({
   name: 'cut-off',
@@ -25,16 +27,21 @@ export const cutOffModule = defineClusterModule({
     let noted: readonly Client[] = [];
     let isCutOff = false;
     let isLogged = false;
+    // Some libraries follow MOVED by asking its sender for the slot map, on a new connection. That would lead them back here.
+    const redirectedHosts = new Set<string>();
+    let stayingHosts = new Set<string>();
     jobs.every({ name: 'cut-off', intervalMs: SWEEP_MS }, () => {
       isCutOff = server.cluster?.isCutOff === true;
       if (!isCutOff) {
         noted = [];
+        redirectedHosts.clear();
         isLogged = false;
         return;
       }
       const leaving = noted.filter((client) => client.connection.isOpen && shouldLeave(server, client));
       for (const client of leaving) disconnect(server, client);
       noted = [...server.clients.values()];
+      stayingHosts = new Set(noted.filter((client) => server.rows?.levels.isWeakFor(client) === true).map(hostOf));
       if (isLogged || leaving.length === 0) return;
       isLogged = true;
       env.log.warn('this node reaches no majority; disconnecting clients so that they use another node', {
@@ -42,8 +49,15 @@ export const cutOffModule = defineClusterModule({
       });
     });
     return {
-      gate: (client, command, args) =>
-        isCutOff && client.connection.portKind.isShard ? redirect(server, client, command, args) : undefined,
+      gate(client, command, args) {
+        if (!isCutOff || !client.connection.portKind.isShard) return undefined;
+        const host = hostOf(client);
+        if (command.doc.group === 'cluster' && SLOT_MAPS.has(command.name))
+          return redirectedHosts.has(host) && !stayingHosts.has(host) ? NO_MAP : undefined;
+        const moved = redirect(server, client, command, args);
+        if (moved !== undefined) redirectedHosts.add(host);
+        return moved;
+      },
     };
   },
 });
@@ -65,6 +79,10 @@ function redirect({ cluster, rows }: Server, client: Client, command: AnyCommand
   return (
     member && new ErrorReply(`MOVED ${slot} ${member.host}:${cluster.portFor(member, client.connection.portKind)}`)
   );
+}
+
+function hostOf({ connection: { peer } }: Client): string {
+  return peer.slice(0, peer.lastIndexOf(':'));
 }
 
 function shouldLeave({ config, rows }: Server, client: Client): boolean {

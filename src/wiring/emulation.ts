@@ -21,7 +21,7 @@ export const emulationModule = defineModule({
         if (doc.group === 'cluster' && PROBES.has(name)) return new ErrorReply(NO_CLUSTER);
         return name === 'ping' && lacksMajority() ? LOADING : undefined;
       },
-      whyNotReady: () => (isOn && lacksMajority() ? 'the node reaches no majority of the members' : undefined),
+      whyNotReady: () => (isOn && lacksMajority() ? 'the node reaches no majority of the machines' : undefined),
     };
   },
 });

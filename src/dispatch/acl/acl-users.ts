@@ -106,6 +106,14 @@ export class AclUsers {
     client.connection.authenticated = true;
   }
 
+  logOut(client: Client): void {
+    this.server.pubsub.drop(client);
+    client.user = DEFAULT_USER;
+    client.permissions = undefined;
+    client.authenticated = false;
+    client.connection.authenticated = false;
+  }
+
   /** Reads the row when the node starts, from disk if need be. */
   async load(): Promise<void> {
     const { keyspace, env } = this.server;
@@ -188,10 +196,7 @@ export class AclUsers {
     const standard = this.users.get(DEFAULT_USER);
     if (standard?.isOn === true && standard.isOpen) return;
     for (const client of this.server.clients.values()) {
-      if (!this.unasked.has(client)) continue;
-      this.server.pubsub.drop(client);
-      client.authenticated = false;
-      client.connection.authenticated = false;
+      if (this.unasked.has(client)) this.logOut(client);
     }
   }
 

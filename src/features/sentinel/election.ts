@@ -26,7 +26,7 @@ export const SENTINEL_MASTER = method({
 
 export class Election implements SentinelElection {
   /** Emitted whenever `named` may have changed. */
-  readonly onStep = new Emitter<[]>();
+  readonly onStep = new Emitter();
   private readonly kernel: ClusterKernel;
   /** Undefined while this node is not a member. */
   private core: MasterCore | undefined = undefined;
@@ -61,7 +61,8 @@ export class Election implements SentinelElection {
       isNeighbour: bus.neighbours.has(member.identity),
       takesPart: keeper.capabilitiesOf(member.id)?.has('sentinel-master') !== false,
     }));
-    this.send(core, core.observe(seats, server.modules?.whyNotReady() === undefined, this.nowMs()));
+    const isReady = (): boolean => server.modules?.whyNotReady() === undefined;
+    this.send(core, core.observe(seats, isReady, this.nowMs()));
   }
 
   retire(): void {

@@ -22,6 +22,9 @@ const MINORITY_GRACE_MS = DOWN_AFTER_MS / 2;
 /** Each machine stands this much later than the one before it, so that there is usually one candidate. */
 const STAGGER_MS = 2 * TICK_MS;
 
+/** All hear of a resignation at once, and the stopping master waits for its successor. */
+const HANDOVER_STAGGER_MS = TICK_MS / 2;
+
 /** A node that is not ready lets this many others go first. */
 const UNREADY_PLACES = 3;
 
@@ -71,7 +74,7 @@ export class MasterCore {
   choice: Choice;
   private readonly self: Pick<Seat, 'identity' | 'machine'>;
   private seats: readonly Seat[] = [];
-  private isReady = true;
+  private isReady = (): boolean => true;
   private isStopping = false;
   private named: Choice | undefined = undefined;
   /** The members that are known to have `choice`. */
@@ -99,7 +102,7 @@ export class MasterCore {
   }
 
   /** To be called every `TICK_MS`, with all members in the order in which they joined. */
-  observe(seats: readonly Seat[], isReady: boolean, nowMs: number): Request[] {
+  observe(seats: readonly Seat[], isReady: () => boolean, nowMs: number): Request[] {
     assert(nowMs >= this.observedMs, 'time does not go back');
     if (this.hasPaused(nowMs)) this.doubt(nowMs);
     this.seats = seats;
@@ -185,7 +188,8 @@ export class MasterCore {
     }
     if (this.campaign === undefined) {
       const place = this.candidates().indexOf(identity);
-      const turnMs = Math.max(dueMs, this.restsUntilMs) + (place + (this.isReady ? 0 : UNREADY_PLACES)) * STAGGER_MS;
+      const staggerMs = this.choice.hasResigned ? HANDOVER_STAGGER_MS : STAGGER_MS;
+      const turnMs = Math.max(dueMs, this.restsUntilMs) + (place + (this.isReady() ? 0 : UNREADY_PLACES)) * staggerMs;
       if (place < 0 || this.isStopping || nowMs < turnMs || this.isBoundAgainst(identity, nowMs)) return;
       this.campaign = { startMs: nowMs, voters: new Set() };
     }

@@ -6,6 +6,7 @@ import { Redis } from 'ioredis';
 import { freePort } from '../../support/free-port.ts';
 import { startMachine } from '../../support/machine-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { eventually } from '../../support/until.ts';
 
 for (const shards of [1, 2]) {
   void test(`a guest finds the master and nothing else, with ${shards} shards`, async (context) => {
@@ -13,7 +14,8 @@ for (const shards of [1, 2]) {
     const flags = `--requirepass secret --sentinel-port ${port} --sentinel-master-name jobs cache`.split(' ');
     const server = await startMachine(shards, { flags });
     context.after(() => server.stop());
-    const [guest, owner] = [await RawClient.connect({ port }), await RawClient.connect(server)];
+    // The Sentinel port opens after the client port.
+    const [guest, owner] = [await eventually(() => RawClient.connect({ port })), await RawClient.connect(server)];
     const say = async (client: RawClient, command: string): Promise<string> =>
       String(await client.callRaw(...command.split(' ')));
     assert.match(await say(guest, 'SENTINEL MASTERS'), /^-NOAUTH/);

@@ -109,7 +109,11 @@ class World {
         takesPart: true,
       };
     });
-    this.send(self, self.core.observe(seats, this.random.chance(0.8), this.nowMs));
+    const isReady = this.random.chance(0.8);
+    this.send(
+      self,
+      self.core.observe(seats, () => isReady, this.nowMs),
+    );
   }
 
   private send(from: Process, requests: readonly Request[]): void {
@@ -199,6 +203,10 @@ void test('a node among members of an earlier release replaces a lost master wit
     takesPart: name === 'c',
   }));
   const core = new MasterCore({ identity: 'c', machine: 'c' }, 'a');
-  for (let ms = 0; ms <= 3_000; ms += TICK_MS) assert.deepEqual(core.observe(seats, true, ms), []);
+  for (let ms = 0; ms <= 3_000; ms += TICK_MS)
+    assert.deepEqual(
+      core.observe(seats, () => true, ms),
+      [],
+    );
   assert.equal(core.namedAt(3_000)?.master, 'c');
 });

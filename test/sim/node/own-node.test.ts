@@ -5,6 +5,8 @@ import { machineAt } from './restart-steps.ts';
 import { scenario } from './scenario.ts';
 import { CLIENT_PORT, machineName } from './setting.ts';
 import { Stage } from './stage.ts';
+import { slotOf } from '../../../src/schema/slot.ts';
+import { bytesOf } from '../../../src/util/bytes.ts';
 
 const SHARD_PORT = 11_379;
 const SENTINEL_PORT = 26_379;
@@ -47,7 +49,7 @@ for (const nodes of [3, 5]) {
       await stage.loop.advance(3_000);
       for (const i of all) assert.equal(await masterAt(stage, i), machineName(0));
       inflict(stage);
-      await stage.loop.advance(name === 'stops' ? 500 : 8_000);
+      await stage.loop.advance(name === 'stops' ? 1_000 : 8_000);
       const next = await masterAt(stage, 1);
       const event = `[$message $+switch-master $mymaster ${machineName(0)} ${CLIENT_PORT} ${next} ${CLIENT_PORT}]`;
       assert.deepEqual(
@@ -137,13 +139,20 @@ scenario(
     const moved = ['GET k', 'INCR k', 'BLPOP k 0', 'EVAL return 1 k', 'MULTI; INCR k'].map((commands) =>
       open(stage, own, commands, SHARD_PORT),
     );
+    await stage.loop.advance(100);
+    const refused = open(stage, own, 'CLUSTER SLOTS', SHARD_PORT);
+    await stage.loop.advance(100);
+    assert.match(refused[0] ?? '', /^-CLUSTERDOWN/);
     const weak = open(stage, own, 'KV.WITH one SET k 1', SHARD_PORT);
     await stage.loop.advance(3_000);
     assert.deepEqual(
       moved.map((replies) => replies.at(-1)),
-      moved.map(() => `-MOVED 7629 ${machineName(next)}:${SHARD_PORT}`),
+      moved.map(() => `-MOVED ${slotOf(bytesOf('k'), 0, 1)} ${machineName(next)}:${SHARD_PORT}`),
     );
     assert.deepEqual([weak, plain.length], [['+OK'], 1]);
+    const map = open(stage, own, 'CLUSTER SLOTS', SHARD_PORT);
+    await stage.loop.advance(100);
+    assert.match(map[0] ?? '', /^\[/, 'a machine with a client at a weak level still gets the map');
     assert.match((await stage.ask(own, 'GET', 'k')) ?? '', /^-NOQUORUM/);
   },
 );
