@@ -56,11 +56,11 @@ test('who came in before the users of the cluster were known needs a password on
   const known = admit(server, connectionFrom('127.0.0.1:2'));
   assert.ok(!(early instanceof ErrorReply) && !(known instanceof ErrorReply));
   assert.ok(early.authenticated);
-  authenticate(server, known, 'default', utf8('any'));
+  authenticate(server, known, 'default', utf8('any'), 'auth');
   server.users.follow(utf8('default resetpass on >pw ~* &* +@all'), 1);
   assert.deepEqual([early.authenticated, early.connection.authenticated], [false, false]);
   assert.ok(known.authenticated, 'who has logged in stays');
-  authenticate(server, early, 'default', utf8('pw'));
+  authenticate(server, early, 'default', utf8('pw'), 'auth');
   server.users.follow(utf8('default resetpass on >other ~* &* +@all'), 2);
   assert.ok(early.authenticated, 'as in Redis, a new password is for new clients');
 });

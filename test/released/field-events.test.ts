@@ -7,6 +7,7 @@ import { startCluster } from '../support/cluster-process.ts';
 import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { releasedMain } from './release.ts';
+import { RespSimple } from '../support/resp-decoder.ts';
 import { until } from '../support/until.ts';
 
 test('in a mixed cluster each write of a pipeline has its event', needs('git history'), async (context) => {
@@ -35,7 +36,7 @@ test('in a mixed cluster each write of a pipeline has its event', needs('git his
     await client.close();
     assert.deepEqual(
       replies,
-      keys.flatMap(() => [1, 'OK']),
+      keys.flatMap(() => [1, new RespSimple('OK')]),
     );
   }
   const heard = (): number => listeners.flatMap(({ pushes }) => pushes).length;

@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { ClusterProcess, startNodes } from '../support/cluster-process.ts';
 import { parseScript, runBlockOn } from '../support/command-script.ts';
 import { RawClient } from '../support/raw-client.ts';
-import { RespError } from '../support/resp-decoder.ts';
+import { RespError, RespSimple } from '../support/resp-decoder.ts';
 
 const nodes = Number(process.env['KVORUM_SEARCH_NODES'] ?? 1);
 
@@ -127,12 +127,14 @@ void test('a user who may not read all keys of an index, or a dictionary, is ref
 test('FT.INFO has the indexing errors of each attribute, at the positions where clients read them', async () => {
   await client.call('FLUSHALL');
   await client.call('FT.CREATE', 'i', 'SCHEMA', 't', 'TEXT', 'n', 'AS', 'number', 'NUMERIC');
-  const empty = (await client.call('FT.INFO', 'i')) as unknown[];
+  const plain = (reply: unknown): unknown =>
+    Array.isArray(reply) ? reply.map(plain) : reply instanceof RespSimple ? reply.text : reply;
+  const empty = plain(await client.call('FT.INFO', 'i')) as unknown[];
   assert.equal(empty[empty.indexOf('bytes_per_record_avg') + 1], 'nan');
   await client.call('HSET', 'good', 'n', 1);
   await client.call('HSET', 'bad', 'n', 'one');
   await client.call('WAIT', nodes - 1, 0);
-  const info = (await client.call('FT.INFO', 'i')) as unknown[];
+  const info = plain(await client.call('FT.INFO', 'i')) as unknown[];
   const ofIndex = (info[info.indexOf('Index Errors') + 1] as unknown[]).slice(0, 6);
   assert.deepEqual([ofIndex[1], ofIndex[5]], [1, 'bad']);
   const none = ['indexing failures', 0, 'last indexing error', 'N/A', 'last indexing error key', 'N/A'];

@@ -57,14 +57,14 @@ void test('due fields leave a state, the last one ends it', () => {
   const state = hashState({ a: 100, b: 200, c: 0, d: 300 }, VERSION);
   assert.equal(withoutDueFields(state, 99), undefined);
   const { state: some, removed, isGone } = must(withoutDueFields(state, 200), 'fields are due');
-  assert.deepEqual({ removed, isGone }, { removed: 2, isGone: false });
+  assert.deepEqual({ removed, isGone }, { removed: [Uint8Array.of(97), Uint8Array.of(98)], isGone: false });
   assert.deepEqual(namesOf(some), ['c', 'd']);
   assert.equal(earliestDeadline(readCollectionHead(decodeRowState(some).value).meta), 300);
   const { state: one } = must(withoutDueFields(some, 1000), 'fields are due');
   assert.deepEqual(namesOf(one), ['c']);
   assert.equal(withoutDueFields(one, 1e6), undefined);
   const last = must(withoutDueFields(hashState({ a: 1, b: 2 }, VERSION), 5), 'fields are due');
-  assert.deepEqual([last.removed, last.isGone], [2, true]);
+  assert.deepEqual([last.removed.length, last.isGone], [2, true]);
   const none = decodeRowState(last.state);
   assert.equal(none.type, rowType.DELETED);
   assert.deepEqual(none.modified, VERSION);
