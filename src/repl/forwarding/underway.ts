@@ -24,7 +24,7 @@ const FORWARD_TIMEOUT_MS = 600;
 const RUN_BYTES_PER_MS = 250;
 
 /** The same for bytes that it only receives and copies. */
-const COPIED_BYTES_PER_MS = 8_000;
+const COPIED_BYTES_PER_MS = 32_000;
 
 /** Each hedge of a request makes the next one wait this many times as long. */
 const HEDGE_BACKOFF = 8;
