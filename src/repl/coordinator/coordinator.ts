@@ -237,6 +237,7 @@ export class Coordinator {
       missed: this.missed,
       edges,
       core: () => this.register,
+      isNewReplica: (member, slot) => !this.view.replicas(slot).current.includes(member),
       hasStandIn: options.hasStandIn ?? (() => false),
       loaded: (row) => this.carryOut(this.register.step({ kind: 'loaded', row }, this.nowMs())),
       ask: (attempt, to, request) => this.askForChange({ attempt, request }, [to]),

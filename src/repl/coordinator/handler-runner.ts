@@ -49,6 +49,8 @@ export interface HandlerRunnerOptions {
    * not yet copied the elements of a large collection in the slot.
    */
   hasStandIn(slot: number): boolean;
+  /** Whether the slot is still moving to this member. */
+  isNewReplica(member: MemberId, slot: number): boolean;
   /** Called when the data that the row's writes were waiting for is in memory. */
   loaded(row: RowName): void;
   ask(attempt: number, to: MemberId, request: Request): void;
@@ -153,7 +155,9 @@ export class HandlerRunner {
   sendWhole(attempt: number, to: MemberId, request: Request): void {
     const { copies, asks, missed, self } = this.options;
     const { row, ballot, next } = request;
-    if (copies?.isCopied(request.value) === true) {
+    // A new replica takes a journal's entry once it has copied the collections in it. Any other may refuse it for good.
+    const awaitsCopy = isJournalRow(row) && this.options.isNewReplica(to, slotOfRow(row));
+    if (awaitsCopy || copies?.isCopied(request.value) === true) {
       this.askCopier(attempt, to, request);
       return;
     }
@@ -185,7 +189,7 @@ export class HandlerRunner {
         // If possible, replace the delta by a reference to this node's copy of the collection, that is, its head and
         // version without elements. A reference makes the replica copy the collection in parts, even if the collection
         // is below that replica's own `RowCopies.resendLimit`.
-        const held = replica.held(request.row);
+        const held = isJournalRow(request.row) ? undefined : replica.held(request.row);
         const isHere = held !== undefined && equalVersions(held.version, request.ballot);
         const again = isHere ? { ...request, value: held.value } : request;
         asks.ask(to, again, priority.CLIENT, (answer) => {

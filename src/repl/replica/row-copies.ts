@@ -30,7 +30,7 @@ import { DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import type { Store } from '../../engine/store.ts';
-import { sleep, tickEnd, type Env, type Timer } from '../../env/env.ts';
+import { monotonicMs, sleep, tickEnd, type Env, type Timer } from '../../env/env.ts';
 import type { CellMemory } from '../../keyspace/cells/cell-memory.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { putCellChanges } from '../../keyspace/cells/element-cells.ts';
@@ -75,7 +75,7 @@ const PART_PAUSE_MS = 2;
 const TIMEOUT_MS = 2_000;
 
 export interface CopiesOptions {
-  readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
   readonly memory: CellMemory;
   /** Returns the size in bytes above which a collection is copied in parts instead of being sent whole. */
@@ -485,15 +485,19 @@ export class RowCopies {
     const cells = this.options.cellsAhead({ head, headLength: head.length }, opened.version);
     copy.cells = cells;
     cells.begin();
+    const { clock } = this.options.env;
     let part: CopyPart = opened;
+    let waitedMs = 0;
     for (let next = 1; ; next++) {
       for (const { tag, key, value } of part.elements) cells.add(tag, key, value);
       cells.write();
       this.counts.elementsCopied += part.elements.length;
       if (part.isLast) break;
-      await this.pause();
+      await this.pause(waitedMs);
       if (copy.isOver) return false;
+      const askedMs = monotonicMs(clock);
       const bytes = await this.ask(from, { kind: 'next', copy: opened.copy, part: next });
+      waitedMs = monotonicMs(clock) - askedMs;
       if (bytes === undefined || copy.isOver) return false;
       part = decodePart(bytes);
     }
@@ -510,12 +514,12 @@ export class RowCopies {
 
   /**
    * Pauses between two parts of a copy. The pause leaves time for clients on both nodes, and lets a memtable flush or a
-   * compaction catch up.
+   * compaction catch up. A long round trip, of `waitedMs`, has left clients that time already.
    */
-  private async pause(): Promise<void> {
+  private async pause(waitedMs = 0): Promise<void> {
     const { env, store } = this.options;
-    const pauseMs = Math.max(PART_PAUSE_MS, store.writeDelayMs);
-    await sleep(env.timers, pauseMs);
+    const pauseMs = Math.max(waitedMs > 2 * PART_PAUSE_MS ? 0 : PART_PAUSE_MS, store.writeDelayMs);
+    if (pauseMs > 0) await sleep(env.timers, pauseMs);
   }
 
   private ask(to: MemberId, request: CopyRequest): Promise<Uint8Array | undefined> {
