@@ -4,6 +4,7 @@
  * cluster; here they always work.
  */
 
+import { hostIn } from '../config/cluster-options.ts';
 import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
 import { SLOT_COUNT, slotOf } from '../schema/slot.ts';
 import type { Topology } from '../cluster/topology.ts';
@@ -83,8 +84,7 @@ function portOf({ connection }: Client, { config, port }: Server): number {
 
 /** The address at which this client reaches the node; it may be the only one that works for it. */
 function hostOf(client: Client): string {
-  const { local } = client.connection;
-  return local.slice(0, local.lastIndexOf(':')).replaceAll(/^\[|\]$/g, '');
+  return hostIn(client.connection.local);
 }
 
 function slots(_view: View, _args: Args, context: ServerContext): Reply {

@@ -4,10 +4,9 @@ import type { Args } from '../commands/args.ts';
 import { isOfMachine } from '../dispatch/client-ids.ts';
 import { oneServerFor } from '../dispatch/emulation.ts';
 import { utf8 } from '../util/bytes.ts';
-import { across, ALL_SUCCEED, COUNTED, joining, type Rules } from './every-shard.ts';
+import { across, ALL_SUCCEED, COUNTED, isLocalInfo, joining, type Rules } from './every-shard.ts';
 import { asksFor } from './info.ts';
 import { sumInfo } from './info-sums.ts';
-import { isReadyCheck } from './sentinel.ts';
 import type { ServerCommand } from './server-command.ts';
 
 const CLIENTS_SECTION = /^# Clients\r\n(?:.+\r\n)*/m;
@@ -16,8 +15,7 @@ const RULES: Rules = {
   info: {
     ...joining(([own = '', ...others]) => own.replace(CLIENTS_SECTION, (section) => sumInfo([section, ...others], 0))),
     words: ['INFO', 'clients'].map((word) => utf8(word)),
-    isLocal: (client, args) =>
-      !asksFor(args, 'clients') || asksFor(args, 'shard') || isReadyCheck(client) || !client.authenticated,
+    isLocal: (client, args) => !asksFor(args, 'clients') || isLocalInfo(client, args),
   },
   'client|list': { ...joining(inOrder), isLocal: (_, args) => namedIds(args).some(isOfMachine) },
   'client|kill': { ...COUNTED, isLocal: (_, args) => namedIds(args).some(isOfMachine) },

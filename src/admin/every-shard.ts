@@ -60,11 +60,15 @@ export function joining(join: (texts: readonly string[], args: Args) => string):
   };
 }
 
+/** Each new connection of ioredis sends an INFO, and needs no totals. A guest at `sentinel-port` may not see them. */
+export function isLocalInfo(client: Client, args: Args): boolean {
+  return asksFor(args, 'shard') || isReadyCheck(client) || !client.authenticated;
+}
+
 const rulesOf = ({ supervisorId }: MachineShard): Rules => ({
   info: {
     ...joining((texts) => sumInfo(texts, supervisorId)),
-    // Each new connection of ioredis sends an INFO, and needs no totals. A guest at `sentinel-port` may not see them.
-    isLocal: (client, args) => asksFor(args, 'shard') || isReadyCheck(client) || !client.authenticated,
+    isLocal: isLocalInfo,
   },
   'client|list': joining((texts) => texts.join('')),
   'client|kill': COUNTED,

@@ -1,5 +1,6 @@
 /** The cluster as a Sentinel describes it: one machine is the master, and the others are its replicas. */
 
+import { hostIn } from '../config/cluster-options.ts';
 import { byMachine } from '../cluster/machines.ts';
 import type { Member } from '../cluster/member.ts';
 import type { Client } from '../dispatch/client.ts';
@@ -12,7 +13,7 @@ export interface Place {
   readonly id: string;
   readonly host: string;
   readonly port: number;
-  /** It is 0 if there is none, and undefined if the machine has not said. */
+  /** The machine's `sentinel-port`: 0 if it has none, and undefined if it has not announced the setting. */
   readonly sentinelPort: number | undefined;
   readonly isUp: boolean;
   readonly isOwn: boolean;
@@ -57,7 +58,7 @@ export function placesFor(server: Server, client: Client): Places {
 
 /** The host by which the client has come works, whatever is between; but the port may be that for Sentinel clients. */
 function ownPlace(server: Server, { connection: { local, portKind } }: Client): Place {
-  const host = local.slice(0, local.lastIndexOf(':')).replaceAll(/^\[|\]$/g, '') || '127.0.0.1';
+  const host = hostIn(local) || '127.0.0.1';
   const port = portKind.isTls ? server.config.get('tls-port') : server.port;
   return { id: server.nodeId, host, port, sentinelPort: undefined, isUp: true, isOwn: true };
 }

@@ -1,5 +1,6 @@
 /** What the program does around the start of a node: the limit of clients and the first log lines. */
 
+import { hostIn } from '../config/cluster-options.ts';
 import { resolve } from 'node:path';
 import type { Config } from '../config/config.ts';
 import { OptionError } from '../config/option.ts';
@@ -50,7 +51,7 @@ export function announce(log: Log, node: Node, config: Config, version: string):
     return;
   }
   if (address.startsWith('/')) log.info(`ready: redis-cli -s ${address}${passwordFlag(config)}`);
-  else announceReady(log, config, address.slice(0, address.lastIndexOf(':')).replaceAll(/^\[|\]$/g, ''), server.port);
+  else announceReady(log, config, hostIn(address), server.port);
 }
 
 /** Like `announce`, for the supervisor of shards. */

@@ -46,6 +46,11 @@ export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
+/** Returns the host of a socket's `host:port`, without the brackets of IPv6. It checks nothing, since a Unix socket has port 0. */
+export function hostIn(address: string): string {
+  return address.slice(0, address.lastIndexOf(':')).replaceAll(/^\[|\]$/g, '');
+}
+
 /** A node to join: the port of its clients, and that of its bus. */
 export interface Seed extends HostPort {
   readonly busPort: number;

@@ -101,7 +101,7 @@ export class RdbReader {
     return this.view.getFloat32(this.skip(4), true);
   }
 
-  /** ms since 1970, at least 0. */
+  /** ms since 1970. A value below `least` is returned as `least`. */
   ms(least = 0): number {
     const value = Number(this.view.getBigInt64(this.skip(8), true));
     return Math.min(Math.max(value, least), Number.MAX_SAFE_INTEGER);

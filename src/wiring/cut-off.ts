@@ -3,6 +3,7 @@
  * errors, and a subscriber or a blocked client nothing at all, for as long as the node is cut off.
  */
 
+import { hostIn } from '../config/cluster-options.ts';
 import type { Args } from '../commands/args.ts';
 import { keyIndexes } from '../commands/table.ts';
 import { ErrorReply } from '../commands/reply.ts';
@@ -82,7 +83,7 @@ function redirect({ cluster, rows }: Server, client: Client, command: AnyCommand
 }
 
 function hostOf({ connection: { peer } }: Client): string {
-  return peer.slice(0, peer.lastIndexOf(':'));
+  return hostIn(peer);
 }
 
 function shouldLeave({ config, rows }: Server, client: Client): boolean {

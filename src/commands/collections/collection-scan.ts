@@ -113,12 +113,11 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
   const row = typedRowAt(view, args, 1, scan.type);
   if (!row.live) return '0';
   const { count, pattern, withValues } = filterOf(scan, args);
-  const isWanted = (member: Uint8Array): boolean => pattern === undefined || globMatchesInTime(pattern, member);
   const elements = view.lastingElements(row);
   const ordered = cursor === 0 ? scan.ordered?.(elements) : undefined;
   if (ordered !== undefined) {
     for (const [member, value] of ordered) {
-      if (!isWanted(member)) continue;
+      if (pattern !== undefined && !globMatchesInTime(pattern, member)) continue;
       shown.add(member);
       if (withValues && value !== undefined) shown.add(value);
     }
@@ -139,7 +138,7 @@ function* step(scan: ScanRow, view: View, args: Args, shown: Shown): Sliced<stri
     }
     seen++;
     last = scatter;
-    if (isWanted(memberOf(key))) scan.show(shown, key, value, withValues);
+    if (pattern === undefined || globMatchesInTime(pattern, memberOf(key))) scan.show(shown, key, value, withValues);
     return true;
   });
   return String(next);

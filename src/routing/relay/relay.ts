@@ -36,7 +36,7 @@ import {
   type Step,
   type Stop,
 } from './parcel-codec.ts';
-import { allReachableSupport, type ClusterView } from '../../cluster/cluster-view.ts';
+import { allReachableSupport } from '../../cluster/cluster-view.ts';
 import { CommitDelay } from '../../repl/lease/commit-delay.ts';
 import { isScript } from '../cluster-plan.ts';
 import { failureText } from '../../commands/errors-cluster.ts';
@@ -67,10 +67,8 @@ export interface RelayRequest extends Request {
 /** The replies of a step, or one error for all its commands. After `declined` and `unleased` it must take another path. */
 export type RelayedStep = { readonly reply: Reply; readonly written: readonly RowName[] } | 'declined' | 'unleased';
 
-type RelayDeps = RunDeps & { readonly view: ClusterView };
-
 export class CommandRelay implements ParcelReceiver {
-  private readonly runs: RelayDeps;
+  private readonly runs: RunDeps;
   private readonly host: ClusterDeps;
   private readonly sent: SentScripts;
   private readonly leasesHook: Hooked<WorkLeases>;
@@ -79,7 +77,7 @@ export class CommandRelay implements ParcelReceiver {
   private isDue = false;
   private readonly delay: CommitDelay<Client>;
 
-  constructor(runs: RelayDeps, host: ClusterDeps, sent: SentScripts) {
+  constructor(runs: RunDeps, host: ClusterDeps, sent: SentScripts) {
     this.runs = runs;
     this.host = host;
     this.sent = sent;
