@@ -121,9 +121,9 @@ async function failUsedNode(
     const pauseMs = await stream.longestPauseMs(FAULT_MS);
     row[stream.library] = Math.max(row[stream.library] ?? 0, Math.round(pauseMs / 100) / 10);
     if (pauseMs <= MAX_PAUSE_MS || way === 'redis') return;
-    // The worker waits for its BRPOP without a timeout, and the kernel of a frozen node keeps the connection alive.
+    // No setting gives the worker's BRPOP or its health check a timeout, and the kernel of a frozen node keeps the connection alive.
     if (way === 'sentinel' && fault === 'frozen' && stream.library === 'celery') {
-      console.log('  KNOWN  celery: its worker waits until the node continues, as it does with --ways redis');
+      console.log('  KNOWN  celery: its worker stays at the frozen node, as it does with --ways redis');
       return;
     }
     console.log(`  FAILED ${stream.library}: no work was done for ${Math.round(pauseMs)} ms`);
