@@ -3,7 +3,8 @@
 import { runForShard } from '../../admin/every-shard.ts';
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import { machineOf } from '../../cluster/machines.ts';
-import { Failed, method } from '../../cluster/rpc.ts';
+import { method } from '../../cluster/rpc.ts';
+import { CommandError } from '../../commands/errors.ts';
 import { ONE_SERVER } from '../../dispatch/emulation.ts';
 import type { ShardReply } from '../../dispatch/machine.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
@@ -25,6 +26,7 @@ const SERVER_COMMAND = method({
 });
 
 const SILENT: ShardReply = { kind: 'error', text: 'ERR the command has run, but a node has not confirmed it' };
+const TOO_LONG = 'ERR the reply of another node exceeds 32 MiB; ask for fewer clients, with TYPE or ID';
 
 export const oneServerModule = defineClusterModule({
   name: 'one-server',
@@ -43,18 +45,22 @@ export const oneServerModule = defineClusterModule({
         redirects.repeatLost();
       });
     });
-    peers.serve(SERVER_COMMAND, async (words) => {
+    peers.serve(SERVER_COMMAND, async (words): Promise<ShardReply> => {
       const reply = await runForShard(server, dispatcher, words);
-      return JSON.stringify(reply).length > MAX_CARRIED_BYTES ? new Failed('the reply is too long') : reply;
+      return JSON.stringify(reply).length > MAX_CARRIED_BYTES ? { kind: 'error', text: TOO_LONG } : reply;
     });
     hooks.provide(ONE_SERVER, {
-      runOnOthers(words) {
+      async runOnOthers(words) {
         const members = keeper.topology?.members ?? [];
         const self = members.find(({ id }) => id === keeper.self);
         const others = members
           .filter((each) => self !== undefined && machineOf(each) !== machineOf(self))
           .filter(({ id }) => keeper.isHealthy(id) && keeper.supports(id, 'one-server'));
-        return Promise.all(others.map(async ({ id }) => (await peers.ask(id, SERVER_COMMAND, words)) ?? SILENT));
+        const replies = await Promise.all(others.map(({ id }) => peers.ask(id, SERVER_COMMAND, words)));
+        // A list without the clients of a healthy node would look complete.
+        if (replies.some((reply) => reply?.kind === 'error' && reply.text === TOO_LONG))
+          throw new CommandError(TOO_LONG);
+        return replies.map((reply) => reply ?? SILENT);
       },
       shareSettings: (given) => settings.share(given),
       monitor: (client) => monitors.add(client),

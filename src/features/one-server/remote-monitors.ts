@@ -1,5 +1,6 @@
 /** MONITOR for the whole cluster. A node with such a client keeps asking the others for their lines, so they stop when it dies. */
 
+import { priority } from '../../cluster/frame.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { method, notice } from '../../cluster/rpc.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
@@ -33,6 +34,8 @@ export const MONITOR_LINE = notice({
   needs: 'one-server',
   route: "any → monitor's node",
   purpose: 'show a command in MONITOR',
+  // On a slow link the lines must not hold up writes. Those that exceed the bus's queue are dropped.
+  priority: priority.REPAIR,
   request: wire.rest,
 });
 

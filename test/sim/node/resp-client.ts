@@ -59,6 +59,10 @@ export class RespClient {
     this.connection?.write(Buffer.from(text, 'latin1'));
   }
 
+  stopReading(): void {
+    this.connection?.pause();
+  }
+
   /** Nothing more is told of it. */
   drop(): void {
     this.isBroken = true;
