@@ -53,9 +53,10 @@ export function joining(join: (texts: readonly string[], args: Args) => string):
   return {
     waits: false,
     combine(own, others, args) {
-      if (!(own instanceof VerbatimReply)) return own;
       const texts = others.flatMap((reply) => (reply.kind === 'text' ? [reply.text] : []));
-      return new VerbatimReply(own.format, join([own.text, ...texts], args));
+      // INFO at `sentinel-port` is a bulk string.
+      if (typeof own === 'string') return join([own, ...texts], args);
+      return own instanceof VerbatimReply ? new VerbatimReply(own.format, join([own.text, ...texts], args)) : own;
     },
   };
 }

@@ -54,6 +54,23 @@ void test('a machine with shards counts once, and is replaced as soon as it begi
   await until('half of the members are a majority of the machines', async () => (await masterAt(others[0])) > 0);
 });
 
+void test('INFO at sentinel-port adds up the shards, as at the client port', async (context) => {
+  const port = await freePort();
+  const machine = await startMachine(2, { flags: ['--sentinel-port', String(port)] });
+  const cluster = new ClusterProcess([machine], {});
+  context.after(() => cluster.destroy());
+  await cluster.settle(2);
+  await ask(machine, `MSET ${Array.from({ length: 40 }, (_, i) => `key${i} 1`).join(' ')}`);
+  const client = await RawClient.connect({ host: machine.host, port });
+  context.after(() => client.close());
+  await until('it counts the keys of both', async () => String(await client.call('INFO')).includes('db0:keys=40,'));
+  const text = String(await client.call('INFO', 'server', 'sentinel'));
+  assert.match(
+    text,
+    new RegExp(`^redis_mode:sentinel\\r$[^]*^process_id:${machine.pid}\\r$[^]*^sentinel_masters:1\\r$`, 'm'),
+  );
+});
+
 void test('a node among released ones names one master, and replaces it', optionsFor(LAST_RELEASE), async (context) => {
   const main = releasedMain(LAST_RELEASE);
   const cluster = await startCluster({ nodes: 3, each: (i) => (i < 2 ? { main } : {}) });
