@@ -2,6 +2,7 @@
 
 import { machineOf } from '../cluster/machines.ts';
 import type { Member, MemberId } from '../cluster/member.ts';
+import { MAX_SCATTER_WIDTH } from '../cluster/scatter.ts';
 import { applyChanges, MAX_MEMBERS, MAX_REPLICAS, type Topology, type TopologyChange } from '../cluster/topology.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -11,6 +12,7 @@ import type { LayoutChange } from '../repl/topology/steering-plans.ts';
 import { integerOf, syntaxError } from './server-row.ts';
 
 const WRONG_REPLICAS = `ERR the replication factor is a number from 1 to ${MAX_REPLICAS}`;
+const WRONG_WIDTH = `ERR the scatter width is a number from 1 to ${MAX_SCATTER_WIDTH}, or 0 for no limit`;
 const WRONG_SHARDS = 'ERR the number of shards is a positive integer';
 
 /**
@@ -24,12 +26,16 @@ export function parseLayoutChange(
 ): { readonly topology: Topology; readonly change: LayoutChange } {
   let { members } = current;
   let replicas: number | undefined;
+  let scatterWidth: number | undefined;
   const changed = new Map<MemberId, LayoutChange['members'][number]>();
   for (let at = 2; at < args.count;) {
     const word = args.upper(at);
     const left = args.count - at - 1;
     if (word === 'REPLICAS' && left >= 1) {
       replicas = integerOf(args, at + 1, WRONG_REPLICAS, 1, MAX_REPLICAS);
+      at += 2;
+    } else if (word === 'SCATTER-WIDTH' && left >= 1) {
+      scatterWidth = integerOf(args, at + 1, WRONG_WIDTH, 0, MAX_SCATTER_WIDTH);
       at += 2;
     } else if ((word === 'WEIGHT' || word === 'RACK') && left >= 2) {
       const named = membersNamed(members, args.text(at + 1));
@@ -55,7 +61,10 @@ export function parseLayoutChange(
   if (added.some(({ machine }) => machine !== undefined) && !current.features.includes('machines')) {
     changes.push({ kind: 'add-feature', feature: 'machines' });
   }
-  return { topology: applyChanges(current, changes), change: { replicas, members: [...changed.values()] } };
+  return {
+    topology: applyChanges(current, changes),
+    change: { replicas, scatterWidth, members: [...changed.values()] },
+  };
 }
 
 /**

@@ -22,7 +22,7 @@ function topologyOf(context: ServerContext): Topology {
 }
 
 function status(_view: View, _args: Args, context: ServerContext): Promise<Reply> {
-  const { members, replicas, steering } = topologyOf(context);
+  const { members, replicas, scatter, steering } = topologyOf(context);
   const addressesOf = (ids: readonly number[]): string[] =>
     members.filter(({ id }) => ids.includes(id)).map((member) => formatHostPort(member));
   return facadeOf(context)
@@ -41,6 +41,7 @@ function status(_view: View, _args: Args, context: ServerContext): Promise<Reply
           ['seconds-left', report.secondsLeft ?? null],
           ['limit', steering.limit],
           ['waits-for', addressesOf(report.waitsFor)],
+          ['scatter-width', scatter.width],
         ]),
       topologyErrorReply,
     );
@@ -72,6 +73,7 @@ function planReply({ topology, slots, bytes, members }: Preview): Reply {
     ['bytes', Math.round(bytes)],
     ['seconds', limit === 0 ? null : Math.ceil(bytes / limit)],
     ['nodes', nodes],
+    ['scatter-width', topology.scatter.width],
   ]);
 }
 
@@ -93,7 +95,7 @@ function leave(_view: View, _args: Args, context: ServerContext): Promise<Reply>
   return facadeOf(context).leaving.begin();
 }
 
-const CHANGES = 'REPLICAS replicas:i|{WEIGHT node weight:d}|{RACK node rack}';
+const CHANGES = 'REPLICAS replicas:i|SCATTER-WIDTH width:i|{WEIGHT node weight:d}|{RACK node rack}';
 
 const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
   { name: 'status', arity: 2, summary: 'Returns the progress of rebalancing.', run: status },
@@ -109,7 +111,7 @@ const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
     name: 'apply',
     arity: -4,
     syntax: `(${CHANGES})...`,
-    summary: 'Changes the replication factor, weights and racks in one step.',
+    summary: 'Changes the replication factor, scatter width, weights and racks in one step.',
     run: steering((control, args, topology) =>
       control.apply(parseLayoutChange(args, topology, { mayAdd: false }).change),
     ),
@@ -141,16 +143,16 @@ export const rebalanceCommand: ServerCommand = container({
   help: [
     'STATUS',
     '    Returns the slots and bytes that have moved and are left, the rate and the time left.',
-    'PLAN [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] [ADD <host:port> [CENTRE <name>] [SHARDS <n>]] ...',
+    'PLAN [REPLICAS <n>] [SCATTER-WIDTH <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] [ADD <host:port> [CENTRE <name>] [SHARDS <n>]] ...',
     '    Returns what would move after these changes, and changes nothing.',
-    'APPLY [REPLICAS <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] ...',
+    'APPLY [REPLICAS <n>] [SCATTER-WIDTH <n>] [WEIGHT <node> <weight>] [RACK <node> <rack>] ...',
     '    Makes these changes in one step. A node is given by its id or its address.',
     'PAUSE',
     '    Stops all moves until RESUME.',
     'RESUME',
     '    Lets slots move again.',
     'CANCEL',
-    '    Returns to the replication factor, weights and racks from before the current rebalance.',
+    '    Returns to the replication factor, scatter width, weights and racks from before the current rebalance.',
     'LIMIT <bytes-per-second>',
     '    Limits all moves together, for example to 50mb. 0 removes the limit.',
     'LEAVE',

@@ -1,359 +1,142 @@
 /**
- * Assigns slots to members, by consistent hashing with bounded loads (Mirrokni et al. 2016). It starts from the current
- * table, so that a change of members moves little more data than necessary.
+ * Assigns slots to members. It chooses a few replica sets (replica-sets.ts), deals the slots to them so that most copies stay
+ * where they are, and orders each slot's replicas (first-replicas.ts). Without a limit on the scatter width, each slot is placed
+ * by itself instead (scattered-placement.ts).
  *
- * 1. Keep the replicas that are still members and respect the spread over machines, racks and data centres.
- * 2. Fill in the missing replicas, clockwise on the ring, skipping members that have reached their load bound.
- * 3. Pull: a member far below its share takes the slots nearest to its tokens from members above theirs.
- * 4. Push: a member above its bound gives slots to members below their share, through a third member if necessary.
- * 5. Order each slot's replicas. The first one is the preferred coordinator; changing the order moves no data.
- *
- * Guarantees (checked by test/cluster/placement.test.ts):
+ * Guarantees (checked by test/cluster/placement.test.ts and replica-sets.test.ts):
  * - Every slot has min(N, machines with a weight) replicas, each on another machine, and no more of them in one rack or
  *   data centre than `fairShares` allows.
  * - No member has more than 1.05 times its share with equal weights, or 1.10 times with mixed weights and racks. A
- *   member with a very small share may have one slot too many.
- * - A join moves at most 1.15 times the new member's share, and a departure at most 1.15 times what the member had.
- *   More may move if some rack must hold a replica of every slot, because other replicas must then change places too.
+ *   member with a very small share may have a few slots too many.
+ * - No slot moves while the slots use exactly the chosen sets, and every load is within 5 % of its share. So slots that were moved
+ *   from one set to another stay there.
  *
- * The function is deterministic: the same members and the same table give the same result on every node.
+ * The function is deterministic: the same members, settings and table give the same result on every node.
  */
 
-import { assert, must } from '../util/assert.ts';
-import type { Machine } from './machines.ts';
-import type { Member, MemberId } from './member.ts';
-import { Ring, slotsNearest } from './ring.ts';
-import { fairShares, rackName, type Shares } from './share.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
+import { groupBy } from '../util/arrays.ts';
+import { assert } from '../util/assert.ts';
+import { balanceFirsts } from './first-replicas.ts';
+import type { Member, MemberId } from './member.ts';
+import { chooseSets, type ReplicaSet } from './replica-sets.ts';
+import { sameList, setNameOf } from './replicas.ts';
+import { NARROW, type Scatter } from './scatter.ts';
+import { placeEachSlot } from './scattered-placement.ts';
+import { fairShares, type Shares } from './share.ts';
+import { atOnce, type SlotTable, STEP_SLOTS, type Steps } from './slot-table.ts';
 
-/** The load bound of the fill step. It is tighter than the guarantee, because later steps add load. */
-const FILL_BOUND = 1.01;
+export type { SlotTable };
 
-/** A member below this fraction of its share pulls slots. A smaller gap is not worth moving data for. */
-const PULL_BELOW = 0.97;
-
-/** A member above this multiple of its share pushes slots away. */
-const PUSH_ABOVE = 1.03;
-
-/** The replicas of each slot, with the preferred coordinator first. */
-export type SlotTable = readonly (readonly MemberId[])[];
+/** How far a load may be from its share, as a fraction of the share, before the slots are dealt again. */
+const TOLERANCE = 0.05;
 
 /** Returns the next table for these members. `previous` is the current table, or empty for a new cluster. */
-export function planTable(members: readonly Member[], replicas: number, previous: SlotTable): MemberId[][] {
-  const steps = planTableInSteps(members, replicas, previous);
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
+export function planTable(
+  members: readonly Member[],
+  replicas: number,
+  previous: SlotTable,
+  scatter = NARROW,
+): MemberId[][] {
+  return atOnce(planTableInSteps(members, replicas, previous, scatter));
 }
-
-/** A computation that yields every few milliseconds, so that a node can serve its clients in between. */
-export type Steps<T = void> = Generator<void, T, void>;
 
 export function* planTableInSteps(
   members: readonly Member[],
   replicas: number,
   previous: SlotTable,
+  scatter: Scatter,
 ): Steps<MemberId[][]> {
   assert(replicas >= 1, 'at least one replica');
-  const plan = new Plan(members, replicas);
-  yield* plan.keepAll(previous);
-  yield* plan.fill();
-  yield* plan.pull();
-  yield* plan.push();
-  yield* plan.order();
-  return plan.table;
+  const shares = fairShares(members, replicas);
+  // With one copy, or with a copy on every member, there is no choice of sets.
+  const isLimited = scatter.width > 0 && shares.n > 1 && shares.n < shares.perSlot.size;
+  const table = yield* isLimited ? confine(shares, scatter, previous) : placeEachSlot(shares, previous);
+  yield* balanceFirsts(table, shares);
+  return table;
 }
 
-/** How many slots a plan looks at in one step. */
-const STEP_SLOTS = 512;
-
-/** A member with its limits and its load, while a plan is computed. */
-interface Place {
-  readonly member: Member;
-  readonly machine: Machine;
-  readonly rack: string;
-  readonly rackCap: number;
-  readonly dataCentreCap: number;
-  /** The number of slots that the member should store. */
-  readonly share: number;
-  load: number;
-  /** The number of slots of which the member is the first replica. */
-  firsts: number;
+/** The slots that have the same replicas in the same order now, in ascending order. */
+interface Holding {
+  readonly members: readonly MemberId[];
+  readonly slots: number[];
 }
 
-class Plan {
-  /** `keepAll` adds the row of each slot. */
-  readonly table: MemberId[][] = [];
-  private readonly shares: Shares;
-  private readonly places = new Map<MemberId, Place>();
-  private readonly ring: Ring;
-  /** The members for which `passOn` has failed since the table last changed. */
-  private readonly stuck = new Set<Place>();
-  private visited = 0;
-
-  constructor(members: readonly Member[], replicas: number) {
-    this.shares = fairShares(members, replicas);
-    this.ring = new Ring(members);
-    for (const machine of this.shares.machines) {
-      const rack = rackName(machine);
-      for (const member of machine.shards) {
-        this.places.set(member.id, {
-          member,
-          machine,
-          rack,
-          rackCap: must(this.shares.caps.rack.get(rack), 'a cap for each rack'),
-          dataCentreCap: must(this.shares.caps.dataCentre.get(machine.dataCentre), 'a cap for each data centre'),
-          share: must(this.shares.perSlot.get(member.id), 'a share for each member with a weight') * SLOT_COUNT,
-          load: 0,
-          firsts: 0,
-        });
-      }
-    }
-  }
-
-  /** Counts one more slot that was looked at, and returns whether it ends a step. */
-  private isStepOver(): boolean {
-    return ++this.visited % STEP_SLOTS === 0;
-  }
-
-  *keepAll(previous: SlotTable): Steps {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.isStepOver()) yield;
-      const replicas = previous[slot] ?? [];
-      // Most slots have the replicas of the one before. Only a choice among too many depends on the loads.
-      const isAlike = replicas === previous[slot - 1] && replicas.length <= this.shares.n;
-      const row = isAlike ? (this.table[slot - 1] as MemberId[]).slice() : [];
-      this.table.push(row);
-      if (isAlike) for (const id of row) this.placeOf(id).load++;
-      else this.keep(slot, replicas);
-    }
-  }
-
-  private keep(slot: number, replicas: readonly MemberId[]): void {
-    const row = this.table[slot] as MemberId[];
-    for (const id of replicas.length > this.shares.n ? this.worthKeeping(replicas) : replicas) {
-      const place = this.places.get(id);
-      if (place === undefined || row.length === this.shares.n || !this.fits(slot, place)) continue;
-      row.push(id);
-      place.load++;
-    }
-  }
-
-  /**
-   * Orders the replicas of a slot that has too many: the coordinator, and then the least loaded. Lowering the replication
-   * factor then copies little or nothing.
-   */
-  private worthKeeping(replicas: readonly MemberId[]): MemberId[] {
-    const staying = replicas.filter((id) => this.places.has(id));
-    const others = staying.splice(1).sort((a, b) => fullness(this.placeOf(a)) - fullness(this.placeOf(b)));
-    return staying.concat(others);
-  }
-
-  /** Whether `place` may become a replica of the slot, replacing `leaving` if that is given. */
-  private fits(slot: number, place: Place, leaving?: MemberId): boolean {
-    let inRack = 0;
-    let inDataCentre = 0;
-    for (const id of this.table[slot] as MemberId[]) {
-      if (id === place.member.id) return false;
-      if (id === leaving) continue;
-      const other = this.placeOf(id);
-      if (other.machine === place.machine) return false;
-      if (other.rack === place.rack) inRack++;
-      if (other.machine.dataCentre === place.machine.dataCentre) inDataCentre++;
-    }
-    return inRack < place.rackCap && inDataCentre < place.dataCentreCap;
-  }
-
-  private placeOf(id: MemberId): Place {
-    return must(this.places.get(id), 'replicas are members with weight');
-  }
-
-  *fill(): Steps {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.isStepOver()) yield;
-      const row = this.table[slot] as MemberId[];
-      while (row.length < this.shares.n) {
-        const place = this.candidate(slot) ?? this.makeRoom(slot);
-        row.push(place.member.id);
-        place.load++;
-      }
-    }
-  }
-
-  /** Returns the first member clockwise that fits and has room, or else the least loaded one that fits. */
-  private candidate(slot: number): Place | undefined {
-    let first: Place | undefined;
-    let roomiest: Place | undefined;
-    this.ring.walk(slot, (id) => {
-      const place = this.placeOf(id);
-      if (!this.fits(slot, place)) return false;
-      if (place.load + 1 <= Math.max(1, place.share * FILL_BOUND)) {
-        first = place;
-        return true;
-      }
-      if (roomiest === undefined || fullness(place) < fullness(roomiest)) roomiest = place;
-      return false;
-    });
-    return first ?? roomiest;
-  }
-
-  /** Used when no member fits beside the current replicas: replaces one of them, so that another member fits. */
-  private makeRoom(slot: number): Place {
-    const row = this.table[slot] as MemberId[];
-    for (const leaving of row) {
-      for (const place of this.places.values()) {
-        if (row.includes(place.member.id) || !this.fits(slot, place, leaving)) continue;
-        row.splice(row.indexOf(leaving), 1, place.member.id);
-        const other = this.candidate(slot);
-        if (other !== undefined && other.member.id !== leaving) {
-          this.placeOf(leaving).load--;
-          place.load++;
-          return other;
-        }
-        row.splice(row.indexOf(place.member.id), 1, leaving);
-      }
-    }
-    throw new Error(`no member fits slot ${slot}`);
-  }
-
-  *pull(): Steps {
-    const poor = [...this.places.values()].filter((place) => place.load < place.share * PULL_BELOW - 1);
-    poor.sort((a, b) => fullness(a) - fullness(b) || a.member.id - b.member.id);
-    for (const place of poor) {
-      // Take from one member until it is down to its share, then from the next. Neighbouring slots then keep the same
-      // replicas, and clients see fewer slot ranges.
-      const givers = [...this.places.values()].sort((a, b) => fullness(b) - fullness(a) || a.member.id - b.member.id);
-      const turns = new Map(givers.map((giver, turn) => [giver.member.id, turn]));
-      for (const slot of slotsNearest(place.member)) {
-        if (place.load >= Math.floor(place.share)) break;
-        if (this.isStepOver()) yield;
-        const from = this.giverOf(slot, place, turns);
-        if (from !== undefined) this.replace(slot, from, place);
-      }
-    }
-  }
-
-  /** Returns the replica of this slot that `place` should replace: the first in `turns` that is above its share. */
-  private giverOf(slot: number, place: Place, turns: ReadonlyMap<MemberId, number>): Place | undefined {
-    let giver: Place | undefined;
-    let turn = Number.POSITIVE_INFINITY;
-    for (const id of this.table[slot] as MemberId[]) {
-      const replica = this.placeOf(id);
-      const its = must(turns.get(id), 'every member has a position in the order of givers');
-      if (its >= turn || replica.load <= replica.share || !this.fits(slot, place, id)) continue;
-      giver = replica;
-      turn = its;
-    }
-    return giver;
-  }
-
-  *push(): Steps {
-    const rich = [...this.places.values()].filter((place) => isOver(place));
-    rich.sort((a, b) => fullness(b) - fullness(a) || a.member.id - b.member.id);
-    for (const place of rich) {
-      for (const throughOther of [false, true]) {
-        for (let slot = 0; slot < SLOT_COUNT && isOver(place); slot++) {
-          if (this.isStepOver()) yield;
-          if ((this.table[slot] as MemberId[]).includes(place.member.id)) this.give(slot, place, throughOther);
-        }
-      }
-    }
-  }
-
-  /**
-   * Gives a slot of `place` to a member below its share. With `throughOther`, the slot may go to any member that can
-   * pass one of its own slots on to such a member.
-   */
-  private give(slot: number, place: Place, throughOther: boolean): void {
-    let poorest: Place | undefined;
-    for (const other of this.places.values()) {
-      if (!this.fits(slot, other, place.member.id)) continue;
-      if (throughOther && !isOver(other) && this.passOn(other)) {
-        this.replace(slot, place, other);
-        return;
-      }
-      if (!hasRoom(other)) continue;
-      if (poorest === undefined || fullness(other) < fullness(poorest)) poorest = other;
-    }
-    if (poorest !== undefined) this.replace(slot, place, poorest);
-  }
-
-  /** Gives one slot of `place` to a member below its share. Returns false if no member can take one. */
-  private passOn(place: Place): boolean {
-    if (this.stuck.has(place)) return false;
-    const poor = [...this.places.values()].filter((other) => other !== place && hasRoom(other));
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!(this.table[slot] as MemberId[]).includes(place.member.id)) continue;
-      for (const other of poor) {
-        if (!this.fits(slot, other, place.member.id)) continue;
-        this.replace(slot, place, other);
-        return true;
-      }
-    }
-    this.stuck.add(place);
-    return false;
-  }
-
-  private replace(slot: number, from: Place, to: Place): void {
-    const row = this.table[slot] as MemberId[];
-    row[row.indexOf(from.member.id)] = to.member.id;
-    from.load--;
-    to.load++;
-    this.stuck.clear();
-  }
-
-  /**
-   * Balances the role of first replica over the members. A new first replica gets as many consecutive slots as
-   * possible, because longer ranges make the slot map for cluster-aware clients smaller.
-   */
-  *order(): Steps {
-    for (const row of this.table) {
-      if (this.isStepOver()) yield;
-      if (row[0] !== undefined) this.placeOf(row[0]).firsts++;
-    }
-    const isUneven = (): boolean => [...this.places.values()].some((place) => this.leadership(place) > PUSH_ABOVE);
-    for (let round = 0; round < ORDER_ROUNDS && isUneven(); round++) {
-      let last: Place | undefined;
-      for (const row of this.table) {
-        if (this.isStepOver()) yield;
-        const first = this.placeOf(row[0] as MemberId);
-        if (this.leadership(first) <= PUSH_ABOVE) continue;
-        let next = first;
-        for (const id of row) if (this.leadership(this.placeOf(id)) < this.leadership(next)) next = this.placeOf(id);
-        const goesOn = last !== undefined && row.includes(last.member.id) && this.leadership(last) < PULL_BELOW;
-        if (goesOn && round === 0) next = last as Place;
-        // With few slots, one more could put `next` as far above its share as `first` is now. The next plan would then
-        // swap the two back, and so on for ever.
-        if (this.leadership(next) >= 1 || this.leadership(next, 1) >= this.leadership(first)) continue;
-        last = next;
-        row[row.indexOf(next.member.id)] = first.member.id;
-        row[0] = next.member.id;
-        first.firsts--;
-        next.firsts++;
-      }
-    }
-  }
-
-  /** Returns the slots that the member coordinates, with `more` added, as a fraction of those that it should. */
-  private leadership(place: Place, more = 0): number {
-    return ((place.firsts + more) * this.shares.n) / place.share;
-  }
+function* confine(shares: Shares, scatter: Scatter, previous: SlotTable): Steps<MemberId[][]> {
+  const sets = yield* chooseSets(shares, scatter);
+  const holdings = yield* holdingsOf(previous);
+  const isInPlace = namesOf(holdings) === namesOf(sets) && isBalanced(holdings, sets, shares);
+  const rows = isInPlace ? previous : yield* deal(holdings, sets, shares.n);
+  return rows.map((row) => row.slice());
 }
 
-/** The number of passes of `order`. Further passes would change little. */
-const ORDER_ROUNDS = 3;
-
-/** Returns the member's load as a fraction of its share. */
-function fullness(place: Place): number {
-  return place.load / place.share;
+function namesOf(sets: readonly Pick<ReplicaSet, 'members'>[]): string {
+  return [...new Set(sets.map(({ members }) => setNameOf(members)))].sort().join(' ');
 }
 
-/** Shares are rounded up. In a large cluster their fractions add up to many slots, which some members have to take. */
-function hasRoom(place: Place): boolean {
-  return place.load < place.share;
+function* holdingsOf(table: SlotTable): Steps<Holding[]> {
+  const holdings = new Map<string, Holding>();
+  let last: Holding | undefined;
+  for (let slot = 0; slot < SLOT_COUNT; slot++) {
+    if (slot % STEP_SLOTS === 0) yield;
+    const members = table[slot] ?? [];
+    if (last === undefined || !sameList(members, table[slot - 1] ?? [])) {
+      const name = members.join();
+      last = holdings.get(name) ?? { members, slots: [] };
+      holdings.set(name, last);
+    }
+    last.slots.push(slot);
+  }
+  return [...holdings.values()];
 }
 
-function isOver(place: Place): boolean {
-  return place.load > Math.max(place.share * PUSH_ABOVE, place.share + 1);
+/** A load that the chosen sets would give is good too, although rounding may put a small one beyond the tolerance. */
+function isBalanced(holdings: readonly Holding[], sets: readonly ReplicaSet[], { perSlot }: Shares): boolean {
+  const loads = loadsOf(holdings.map(({ members, slots }) => ({ members, slots: slots.length })));
+  const planned = loadsOf(sets);
+  return [...perSlot].every(([id, fraction]) => {
+    const [load, share] = [loads.get(id) ?? 0, fraction * SLOT_COUNT];
+    return load === (planned.get(id) ?? 0) || Math.abs(load - share) <= Math.max(1, TOLERANCE * share);
+  });
+}
+
+function loadsOf(sets: readonly ReplicaSet[]): Map<MemberId, number> {
+  const loads = new Map<MemberId, number>();
+  for (const { members, slots } of sets) for (const id of members) loads.set(id, (loads.get(id) ?? 0) + slots);
+  return loads;
+}
+
+/**
+ * Gives each set its number of slots: first those that it has with the same coordinator, then the others that it has, then
+ * those that need one new copy, two, and so on. Slots are dealt in ascending runs, so that neighbours stay together.
+ */
+function* deal(holdings: readonly Holding[], sets: readonly ReplicaSet[], n: number): Steps<SlotTable> {
+  const table = Array<readonly MemberId[]>(SLOT_COUNT);
+  let open = sets.map(({ members, slots }) => ({ members, room: slots }));
+  let visited = 0;
+  for (let likeness = 2 * n + 1; likeness >= 0; likeness--) {
+    open = open.filter(({ room }) => room > 0);
+    const byMember = groupBy(
+      open.flatMap((set) => set.members.map((id) => ({ id, set }))),
+      ({ id }) => id,
+    );
+    for (const { members, slots } of holdings) {
+      if (slots.length === 0) continue;
+      if (++visited % (STEP_SLOTS / 8) === 0) yield;
+      const near = likeness === 0 ? open : members.flatMap((id) => byMember.get(id) ?? []).map(({ set }) => set);
+      for (const set of near) {
+        if (set.room === 0 || likenessOf(members, set.members) < likeness) continue;
+        const taken = slots.splice(0, set.room);
+        for (const slot of taken) table[slot] = set.members;
+        set.room -= taken.length;
+        if (slots.length === 0) break;
+      }
+    }
+  }
+  return table;
+}
+
+/** A common replica counts two, and a common coordinator one more. */
+function likenessOf(a: readonly MemberId[], b: readonly MemberId[]): number {
+  return 2 * a.filter((id) => b.includes(id)).length + Number(a[0] === b[0]);
 }

@@ -23,6 +23,11 @@ export function sameReplicas(a: Replicas, b: Replicas): boolean {
   return sameList(a.current, b.current) && sameList(a.incoming, b.incoming);
 }
 
+/** Returns a text that is equal for two lists if and only if they have the same members. */
+export function setNameOf(members: readonly MemberId[]): string {
+  return members.toSorted((a, b) => a - b).join();
+}
+
 export function sameList(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   return a === b || (a.length === b.length && a.every((id, i) => id === b[i]));
 }

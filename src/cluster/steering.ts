@@ -11,6 +11,7 @@
 
 import { type ByteReader, type ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import type { Member } from './member.ts';
+import type { Scatter } from './scatter.ts';
 
 /** The properties of a member that decide its share of the slots, and that can change while it runs. */
 export type Position = Pick<Member, 'id' | 'weight' | 'rack'>;
@@ -19,6 +20,7 @@ export type Position = Pick<Member, 'id' | 'weight' | 'rack'>;
 export interface Layout {
   readonly replicas: number;
   readonly members: readonly Position[];
+  readonly scatter: Scatter;
 }
 
 export interface Steering {
@@ -41,9 +43,9 @@ export function positionOf({ id, weight, rack }: Position): Position {
   return { id, weight, rack };
 }
 
-/** Returns a text that is equal for two layouts if and only if they have the same factor, weights and racks. */
-export function layoutText({ replicas, members }: Layout): string {
-  return JSON.stringify([replicas, members.map(positionOf)]);
+/** Returns a text that is equal for two layouts if and only if they have the same factor, weights, racks and scatter. */
+export function layoutText({ replicas, members, scatter }: Layout): string {
+  return JSON.stringify([replicas, members.map(positionOf), scatter.width, [...scatter.places]]);
 }
 
 export function writeSteering(writer: ByteWriter, { isPaused, limit, configured, earlier }: Steering): void {
@@ -52,11 +54,11 @@ export function writeSteering(writer: ByteWriter, { isPaused, limit, configured,
   if (earlier !== undefined) writePositions(writer, earlier.members);
 }
 
-/** Throws `DamagedError`. */
-export function readSteering(reader: ByteReader): Steering {
+/** `scatter` is that of the earlier layout, which is stored elsewhere. Throws `DamagedError`. */
+export function readSteering(reader: ByteReader, scatter: Scatter): Steering {
   const [isPaused, limit, configured] = [reader.u8() !== 0, reader.u64(), readPositions(reader)];
   const replicas = reader.u8();
-  const earlier = replicas === 0 ? undefined : { replicas, members: readPositions(reader) };
+  const earlier = replicas === 0 ? undefined : { replicas, members: readPositions(reader), scatter };
   return { isPaused, limit, configured, earlier };
 }
 

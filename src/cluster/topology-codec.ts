@@ -14,6 +14,7 @@
  * 16,384 × { u16 index of the set of replicas, u32 epoch − since }
  * version 2 only: u8 features, each: text
  * with the feature lost-centres only: u16 lost members, each: 20 bytes identity, text data centre
+ * with the feature scatter-width only: the scatter (scatter.ts), and that of the earlier layout, or the same again
  * with the feature steering only: see steering.ts
  * with the feature machines only: for each member: u8 1 and the 20 bytes of its machine, or u8 0
  *
@@ -35,6 +36,7 @@ import { type Feature, isFeature } from '../schema/capabilities.ts';
 import type { Member, MemberId } from './member.ts';
 import type { Replicas } from './replicas.ts';
 import type { Policy } from '../schema/policy.ts';
+import { defaultScatterOf, readScatter, writeScatter } from './scatter.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
 import { slotsOf, type SlotStretch, stretchesOf } from './slot-stretches.ts';
 import { NOT_STEERED, readSteering, readWeight, writeSteering } from './steering.ts';
@@ -70,6 +72,8 @@ export function encodeTopology(topology: Topology): Uint8Array {
   for (const feature of features) body.text(feature);
   if (features.includes('lost-centres')) body.u16(topology.lost.length);
   for (const { identity, dataCentre } of topology.lost) body.raw(Buffer.from(identity, 'hex')).text(dataCentre);
+  if (features.includes('scatter-width'))
+    for (const { scatter } of [topology, topology.steering.earlier ?? topology]) writeScatter(body, scatter);
   if (features.includes('steering')) writeSteering(body, topology.steering);
   if (features.includes('machines')) for (const member of topology.members) writeMachine(body, member);
   const bytes = body.written();
@@ -147,10 +151,12 @@ function readBody(body: ByteReader, version: number): Topology {
   const slots = readSlots(body.raw(SLOT_BYTES * SLOT_COUNT), sets, epoch);
   const features = version === FEATURES_VERSION ? Array.from({ length: body.u8() }, () => readFeature(body)) : [];
   const lost = features.includes('lost-centres') ? Array.from({ length: body.u16() }, () => readLost(body)) : [];
-  const steering = features.includes('steering') ? readSteering(body) : NOT_STEERED;
+  const scatter = features.includes('scatter-width') ? readScatter(body) : defaultScatterOf(clusterId);
+  const earlierScatter = features.includes('scatter-width') ? readScatter(body) : scatter;
+  const steering = features.includes('steering') ? readSteering(body, earlierScatter) : NOT_STEERED;
   const members = features.includes('machines') ? entries.map((entry) => readMachine(body, entry)) : entries;
   body.finish();
-  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, steering, slots };
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, scatter, steering, slots };
 }
 
 function readLost(body: ByteReader): LostMember {

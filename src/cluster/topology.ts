@@ -28,7 +28,9 @@ import {
   sameReplicas,
   type Replicas,
 } from './replicas.ts';
-import { planTableInSteps, type SlotTable, type Steps } from './placement.ts';
+import { planTableInSteps } from './placement.ts';
+import { defaultScatterOf, MAX_SCATTER_WIDTH, type Scatter } from './scatter.ts';
+import { atOnce, type SlotTable, type Steps } from './slot-table.ts';
 import type { Policy } from '../schema/policy.ts';
 import { rackName } from './share.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
@@ -68,6 +70,8 @@ export interface Topology {
   readonly features: readonly Feature[];
   /** The nodes that were declared lost with their data centre, and may never return. Needs `lost-centres`. */
   readonly lost: readonly LostMember[];
+  /** How replica sets are chosen. Any but the cluster's default needs `scatter-width`. */
+  readonly scatter: Scatter;
   /** An operator's settings for rebalancing. Needs `steering`. */
   readonly steering: Steering;
   /** One entry for each of the 16,384 slots. */
@@ -96,6 +100,8 @@ export type TopologyChange =
   | { readonly kind: 'finish-voters' }
   /** Changes only the goal. The slots reach their new number of replicas by ordinary moves. */
   | { readonly kind: 'set-replicas'; readonly replicas: number }
+  /** Changes only the goal too. Requires: the feature `scatter-width` is on. */
+  | { readonly kind: 'set-scatter'; readonly scatter: Scatter }
   /** Requires: the feature `steering` is on. */
   | { readonly kind: 'steer'; readonly settings: Partial<Steering> }
   | { readonly kind: 'set-policies'; readonly policies: readonly Policy[] }
@@ -115,6 +121,7 @@ export function foundTopology(clusterId: string, founder: Omit<Member, 'id'>, re
     policies: [],
     features: [],
     lost: [],
+    scatter: defaultScatterOf(clusterId),
     steering: NOT_STEERED,
     slots: slotsOf([{ from: 0, end: SLOT_COUNT, entry }]),
   };
@@ -142,7 +149,7 @@ function rememberLayout(before: Topology, after: Topology): Topology {
   const { features, steering } = after;
   if (!features.includes('steering') || steering.earlier !== undefined) return after;
   if (layoutText(before) === layoutText(after)) return after;
-  const earlier = { replicas: before.replicas, members: before.members.map(positionOf) };
+  const earlier = { replicas: before.replicas, members: before.members.map(positionOf), scatter: before.scatter };
   return { ...after, steering: { ...steering, earlier } };
 }
 
@@ -183,6 +190,9 @@ function apply(topology: Topology, change: TopologyChange): Topology {
       return { ...topology, voters: { current: topology.voters.incoming, incoming: [] } };
     case 'set-replicas':
       return { ...topology, replicas: change.replicas };
+    case 'set-scatter':
+      assert(topology.features.includes('scatter-width'), 'a scatter needs its feature');
+      return { ...topology, scatter: change.scatter };
     case 'steer':
       assert(topology.features.includes('steering'), 'steering needs its feature');
       return { ...topology, steering: { ...topology.steering, ...change.settings } };
@@ -301,26 +311,28 @@ export function tableOf(topology: Topology): SlotTable {
 
 /** Returns the moves that give each member its share. Slots that are already moving are left alone. */
 export function planMoves(topology: Topology): Move[] {
-  const steps = planMovesInSteps(topology);
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
+  return atOnce(planMovesInSteps(topology));
 }
 
-/** Neighbours that move to the same replicas share one list of them, so that later comparisons are quick. */
+/**
+ * Slots that have a replica without a weight come first, since that member may be dead. Neighbours that move to the same
+ * replicas share one list of them, so that later comparisons are quick.
+ */
 export function* planMovesInSteps(topology: Topology): Steps<Move[]> {
-  const table = yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology));
-  const moves: Move[] = [];
+  const table = yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology), topology.scatter);
+  const drained = new Set(topology.members.flatMap(({ id, weight }) => (weight === 0 ? [id] : [])));
+  const urgent: Move[] = [];
+  const others: Move[] = [];
   let to: readonly MemberId[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (slot % PLANNED_PER_STEP === 0) yield;
     const wanted = table[slot] as readonly MemberId[];
     if (!sameList(to, wanted)) to = wanted;
     const { replicas } = topology.slots[slot] as SlotEntry;
-    if (replicas.incoming.length === 0 && !sameList(replicas.current, to)) moves.push({ slot, to });
+    if (replicas.incoming.length > 0 || sameList(replicas.current, to)) continue;
+    (replicas.current.some((id) => drained.has(id)) ? urgent : others).push({ slot, to });
   }
-  return moves;
+  return urgent.concat(others);
 }
 
 /**
@@ -384,8 +396,8 @@ export function adoptTopology(previous: Topology | undefined, next: Topology): T
   const slots = changed.length === 0 ? previous.slots : withStretches(previous.slots, changed);
   const voters = sameReplicas(previous.voters, next.voters) ? previous.voters : next.voters;
   // A spread would not have the shape of a decoded document (docs/design/performance.md#stable-shapes).
-  const { clusterId, epoch, replicas, members, nextId, policies, features, lost, steering } = next;
-  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, steering, slots };
+  const { clusterId, epoch, replicas, members, nextId, policies, features, lost, scatter, steering } = next;
+  return { clusterId, epoch, replicas, members, nextId, voters, policies, features, lost, scatter, steering, slots };
 }
 
 /** Throws if the document violates an invariant. */
@@ -394,6 +406,7 @@ export function checkTopology(topology: Topology): void {
   assert(members.length >= 1 && members.length <= MAX_MEMBERS, `1 to ${MAX_MEMBERS} members`);
   assert(topology.policies.length <= MAX_POLICIES, `at most ${MAX_POLICIES} policies`);
   assert(topology.replicas >= 1 && topology.replicas <= MAX_REPLICAS, `1 to ${MAX_REPLICAS} replicas`);
+  assert(topology.scatter.width <= MAX_SCATTER_WIDTH, `a scatter width of at most ${MAX_SCATTER_WIDTH}`);
   assert(topology.lost.length <= MAX_LOST_MEMBERS, `at most ${MAX_LOST_MEMBERS} lost members`);
   assert(topology.lost.length === 0 || topology.features.includes('lost-centres'), 'lost members need their feature');
   assert(

@@ -104,6 +104,8 @@ const FIRST_RELEASE = {
   corrections: 'next',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */
   parcels: 'next',
+  /** Places slots by the scatter width that the topology stores: cluster/scatter.ts. */
+  'scatter-width': 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 
@@ -126,6 +128,7 @@ export const FEATURES = [
   'change-feed',
   'index-options',
   'search-segments',
+  'scatter-width',
   ...(Object.keys(FAMILY_FEATURES) as (keyof typeof FAMILY_FEATURES)[]),
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];

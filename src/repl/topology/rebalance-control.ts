@@ -18,7 +18,7 @@ export interface RebalanceControlOptions {
   readonly env: Pick<Env, 'clock'>;
   readonly keeper: Pick<TopologyKeeper, 'topology' | 'self'>;
   readonly register: Pick<TopologyRegister, 'change'>;
-  readonly features: Pick<Features, 'enable'>;
+  readonly features: Pick<Features, 'enable' | 'isAvailable'>;
   readonly progress: Pick<RebalanceProgress, 'fetch' | 'slotsLeft'>;
   readonly planning: PlanDeps;
 }
@@ -49,7 +49,10 @@ export class RebalanceControl {
   /** Plans the moves that `change` would cause in `topology`, which may list members that have not joined yet. */
   async preview(topology: Topology, change: LayoutChange): Promise<Preview> {
     const isLayout = ({ kind }: TopologyChange): boolean => kind !== 'steer';
-    const next = applyChanges(topology, rearranging(change)(topology).filter(isLayout));
+    const { scatterWidth = topology.scatter.width } = change;
+    const isPossible = scatterWidth !== topology.scatter.width || this.options.features.isAvailable('scatter-width');
+    const before = isPossible ? withScatterFeature(topology) : topology;
+    const next = applyChanges(before, rearranging(change)(before).filter(isLayout));
     const { moves, slotBytes } = await planRebalance(next, this.options.planning);
     const transfers = transfersLeft(next, moves);
     const members = new Map(
@@ -66,8 +69,18 @@ export class RebalanceControl {
     return { topology: next, slots: transfers.length, bytes, members: [...members.values()] };
   }
 
-  apply(change: LayoutChange): Promise<void> {
-    return this.steer(rearranging(change));
+  /** Without the feature `scatter-width` a machine can still replace another, but more slots move. */
+  async apply(change: LayoutChange): Promise<void> {
+    const plan = rearranging(change);
+    if (this.options.keeper.topology?.features.includes('scatter-width') !== true) {
+      const newest = await this.change(() => []);
+      if (plan(withScatterFeature(newest)).some(({ kind }) => kind === 'set-scatter')) {
+        const obstacle = await this.options.features.enable('scatter-width');
+        if (obstacle !== undefined && (change.scatterWidth ?? newest.scatter.width) !== newest.scatter.width)
+          throw new TopologyError('refused', `cannot change the scatter width: ${obstacle}`);
+      }
+    }
+    await this.steer(plan);
   }
 
   pause(): Promise<void> {
@@ -109,4 +122,9 @@ export class RebalanceControl {
     if (keeper.self === 0) throw new TopologyError('refused', 'this node is not a member of a cluster');
     return await register.change(plan, monotonicMs(env.clock) + CHANGE_TIMEOUT_MS);
   }
+}
+
+/** Returns the document as it would be with the feature, to see what a change would do then. */
+function withScatterFeature(topology: Topology): Topology {
+  return { ...topology, features: [...topology.features, 'scatter-width'] };
 }

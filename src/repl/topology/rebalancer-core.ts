@@ -480,7 +480,7 @@ export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => bo
  */
 function fingerprintOf(topology: Topology): string {
   const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
-  return JSON.stringify([topology.replicas, members]);
+  return JSON.stringify([topology.replicas, members, topology.scatter.width, [...topology.scatter.places]]);
 }
 
 /**

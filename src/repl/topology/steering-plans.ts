@@ -5,15 +5,21 @@
  * Requires: the feature `steering` is on.
  */
 
-import { storingMachines } from '../../cluster/machines.ts';
+import { byMachine, storingMachines } from '../../cluster/machines.ts';
 import type { Member } from '../../cluster/member.ts';
-import { layoutText, type Position, positionOf, type Steering } from '../../cluster/steering.ts';
+import { distinctReplicas } from '../../cluster/replicas.ts';
+import { placeOf, type Scatter } from '../../cluster/scatter.ts';
+import { rackName } from '../../cluster/share.ts';
+import { stretchesOf } from '../../cluster/slot-stretches.ts';
+import { type Layout, layoutText, type Position, positionOf, type Steering } from '../../cluster/steering.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { TopologyError, type TopologyPlan } from './topology-register.ts';
 
 /** The changes of the layout that an operator asks for in one step. */
 export interface LayoutChange {
   readonly replicas: number | undefined;
+  /** Requires: the feature `scatter-width` is on, unless the cluster has this width. */
+  readonly scatterWidth?: number | undefined;
   readonly members: readonly (Pick<Position, 'id'> & Partial<Position>)[];
 }
 
@@ -47,8 +53,31 @@ export function rearranging(change: LayoutChange): TopologyPlan {
         `a replication factor of ${replicas} needs as many ${units} with a weight, and there would be ${storing}`,
       );
     }
-    return changesTo(topology, replicas, members);
+    const { scatterWidth: width = topology.scatter.width } = change;
+    const mayInherit = width > 0 && storing > replicas && topology.features.includes('scatter-width');
+    const places = mayInherit ? placesAfter(topology, members) : topology.scatter.places;
+    return changesTo(topology, { replicas, scatter: { width, places } }, members);
   };
+}
+
+/**
+ * Gives each machine that has no slots yet the place of one in its rack that is being drained. It then gets exactly the
+ * slots of that machine, and no others move.
+ */
+function placesAfter({ scatter, slots }: Topology, members: readonly Member[]): Scatter['places'] {
+  const owning = new Set(stretchesOf(slots).flatMap(({ entry }) => distinctReplicas(entry.replicas)));
+  const owns = (shards: readonly Member[]): boolean => shards.some(({ id }) => owning.has(id));
+  const storing = storingMachines(members);
+  const places = new Map([...scatter.places].filter(([id]) => members.some((member) => member.id === id)));
+  const taken = new Set(storing.map((machine) => placeOf(scatter, machine)));
+  const newcomers = storing.filter(({ id, shards }) => !owns(shards) && !places.has(id));
+  for (const shards of byMachine(members).values()) {
+    const old = shards[0] as Member;
+    if (!owns(shards) || shards.some(({ weight }) => weight > 0) || taken.has(placeOf(scatter, old))) continue;
+    const heir = newcomers.find((machine) => rackName(machine) === rackName(old) && !places.has(machine.id));
+    if (heir !== undefined) places.set(heir.id, placeOf(scatter, old));
+  }
+  return places;
 }
 
 /**
@@ -69,7 +98,7 @@ export function cancelling(seen: Topology): TopologyPlan {
     if (lacksSome && countStoring(members) < Math.min(earlier.replicas, countStoring(topology.members))) {
       throw new TopologyError('refused', 'too many nodes of the earlier layout have been removed to return to it');
     }
-    const back = changesTo(topology, earlier.replicas, members);
+    const back = changesTo(topology, earlier, members);
     return [...abandonMoves(topology), ...back, steer({ isPaused: false, earlier: undefined })];
   };
 }
@@ -133,8 +162,13 @@ export function keepingShard(identity: string): TopologyPlan {
 }
 
 /** `members` has the new entry of each member of the document, in the same order. */
-function changesTo(topology: Topology, replicas: number, members: readonly Member[]): TopologyChange[] {
+function changesTo(
+  topology: Topology,
+  { replicas, scatter }: Omit<Layout, 'members'>,
+  members: readonly Member[],
+): TopologyChange[] {
   const changes: TopologyChange[] = replicas === topology.replicas ? [] : [{ kind: 'set-replicas', replicas }];
+  if (layoutText({ ...topology, scatter }) !== layoutText(topology)) changes.push({ kind: 'set-scatter', scatter });
   const configured = topology.steering.configured.filter(({ id }) => members.some((member) => member.id === id));
   for (const [i, member] of members.entries()) {
     const before = topology.members[i] as Member;

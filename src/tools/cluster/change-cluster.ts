@@ -33,8 +33,9 @@ export interface ClusterRequest {
   readonly removes: boolean;
   /** Whether a node is removed without waiting until its WAL is archived. */
   readonly skipsArchive: boolean;
-  /** The server checks these three. */
+  /** The server checks these four. */
   readonly replicas: string | undefined;
+  readonly scatterWidth: string | undefined;
   readonly weight: string | undefined;
   readonly rack: string | undefined;
   readonly limit: number | undefined;
@@ -143,11 +144,12 @@ async function findNodes(
 
 /** Returns the arguments of KV.REBALANCE APPLY. */
 function changeWords(
-  { replicas, weight, rack }: ClusterRequest,
+  { replicas, scatterWidth, weight, rack }: ClusterRequest,
   { added, drained, changed }: Nodes,
   nameOf: (node: ClusterMember) => string,
 ): string[] {
   const words = replicas === undefined ? [] : ['REPLICAS', replicas];
+  if (scatterWidth !== undefined) words.push('SCATTER-WIDTH', scatterWidth);
   for (const node of added) {
     // A replacement takes the weight of the old node, unless an earlier run of the command has drained that already.
     const inherited = drained[0]?.weight || node.weight || 1;

@@ -26,8 +26,8 @@ kvorum cluster remove NODE...
     Drains the nodes, which may be dead, and removes them from the cluster.
 kvorum cluster replace NODE NEW [--weight W] [--rack NAME]
     Adds NEW with the weight of NODE and removes NODE, in one step.
-kvorum cluster set [NODE... --weight W --rack NAME] [--replicas N] [--rate RATE]
-    Changes weights, racks, the replication factor or the rate.
+kvorum cluster set [NODE... --weight W --rack NAME] [--replicas N] [--scatter-width N] [--rate RATE]
+    Changes weights, racks, the replication factor, the scatter width or the rate.
 kvorum cluster wait
     Shows the progress of rebalancing until the cluster is balanced.
 
@@ -36,6 +36,8 @@ something to change, and shows the progress. The moves go on after Ctrl-C, and y
 
 --dry-run       prints the plan and changes nothing
 --replicas N    changes the replication factor in the same step
+--scatter-width N
+                lets each machine share slots with about N others, or with any for 0; a new cluster has 4
 --rate RATE     limits this and later rebalancing
 --no-wait       exits once the moves are ordered; not for remove and replace
 --skip-archive  removes a node although its WAL is not archived yet, which may leave a gap in the archive
@@ -55,6 +57,7 @@ const flags = {
   'no-wait': { type: 'boolean', default: false },
   'skip-archive': { type: 'boolean', default: false },
   replicas: { type: 'string' },
+  'scatter-width': { type: 'string' },
   weight: { type: 'string' },
   rack: { type: 'string' },
   rate: { type: 'string' },
@@ -86,20 +89,21 @@ function parse(argv: readonly string[], parts: StatusParts): ClusterRequest | 'h
   if (values.help === true) return 'help';
   const [verb, ...names] = positionals;
   const nodes = nodesFor(verb, names);
-  const { replicas, weight, rack } = values;
+  const { replicas, 'scatter-width': scatterWidth, weight, rack } = values;
   const via = serverNamed(values, '--via', values.via) ?? DEFAULT_SERVER;
   const limit = limitOf(values);
   const hasPosition = weight !== undefined || rack !== undefined;
   if (hasPosition && nodes.adding.length + nodes.changing.length === 0) {
     throw new Error('--weight and --rack are for the nodes of add, replace and set');
   }
-  if (verb === 'set' && (names.length > 0 ? !hasPosition : (replicas ?? limit) === undefined)) {
-    throw new Error('set needs nodes with --weight or --rack, or else --replicas or --rate');
+  if (verb === 'set' && (names.length > 0 ? !hasPosition : (replicas ?? scatterWidth ?? limit) === undefined)) {
+    throw new Error('set needs nodes with --weight or --rack, or else --replicas, --scatter-width or --rate');
   }
   const removes = verb === 'remove' || verb === 'replace';
   if (removes && values['no-wait']) throw new Error(`${verb} must wait, because only a drained node can be removed`);
   if (!removes && values['skip-archive']) throw new Error('--skip-archive is for remove and replace');
-  if (verb === 'wait' && (replicas ?? limit) !== undefined) throw new Error('wait changes nothing: use set');
+  if (verb === 'wait' && (replicas ?? scatterWidth ?? limit) !== undefined)
+    throw new Error('wait changes nothing: use set');
   if (new Set(names).size < names.length && verb !== 'replace') throw new Error('a node is named twice');
   for (const address of [via, ...nodes.adding]) addressOf(address);
   return {
@@ -109,6 +113,7 @@ function parse(argv: readonly string[], parts: StatusParts): ClusterRequest | 'h
     removes,
     skipsArchive: values['skip-archive'],
     replicas,
+    scatterWidth,
     weight,
     rack,
     limit,

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member } from '../../../src/cluster/member.ts';
 import { SLOT_COUNT } from '../../../src/schema/slot.ts';
-import { applyChanges, foundTopology, type Move, type Topology } from '../../../src/cluster/topology.ts';
+import { newClusterId } from '../../../src/cluster/cluster-id.ts';
+import { applyChanges, foundTopology, type Move, planMoves, type Topology } from '../../../src/cluster/topology.ts';
 import { decodeTopology, encodeTopology } from '../../../src/cluster/topology-codec.ts';
 import { type Outlook, ProgressCore } from '../../../src/repl/topology/progress-core.ts';
 import { decodeReport, encodeReport } from '../../../src/repl/topology/rebalance-report.ts';
@@ -73,6 +74,40 @@ void test('a cluster that is not steered keeps the format of the releases, and a
   const change = { replicas: 2, members: [{ id: 2, weight: 2.5, rack: 'é' }] };
   const steered = after(GROWING, limiting(2 ** 40), rearranging(change), pausing);
   assert.deepEqual(decodeTopology(encodeTopology(steered)).steering, steered.steering);
+});
+
+const NARROWED = after(
+  STEERED,
+  () => [{ kind: 'add-feature', feature: 'scatter-width' }],
+  rearranging({ replicas: undefined, scatterWidth: 4, members: [] }),
+);
+
+void test('only a new cluster limits the scatter width by itself, and needs no new format for it', () => {
+  const founded = encodeTopology(foundTopology(newClusterId(new Uint8Array(12)), entryOf(1), 3));
+  assert.deepEqual([founded[5], decodeTopology(founded).scatter.width], [1, 4]);
+  const released = foundTopology(Buffer.from('kvs1twelve bytes').toString('hex'), entryOf(1), 3);
+  assert.equal(decodeTopology(encodeTopology(released)).scatter.width, 0);
+});
+
+void test('a scatter width is stored, and CANCEL returns to the earlier one', () => {
+  const stored = decodeTopology(encodeTopology(NARROWED));
+  assert.equal(stored.scatter.width, 4);
+  assert.equal(after(stored, cancelling(stored)).scatter.width, 0);
+});
+
+void test('a machine that replaces another gets exactly its slots', () => {
+  const finishing: TopologyPlan = ({ slots }) => [
+    { kind: 'finish-moves', slots: ALL.filter((slot) => slots[slot]?.replicas.incoming.length !== 0) },
+  ];
+  const grown = after(NARROWED, ...[4, 5, 6, 7, 8].map((id) => joining(id)));
+  const balanced = after(grown, starting(planMoves(grown)), finishing);
+  const plan = rearranging({ replicas: undefined, members: [{ id: 4, weight: 0 }] });
+  const replacing = decodeTopology(encodeTopology(after(balanced, joining(9), plan)));
+  assert.deepEqual(plan(replacing), []);
+  const expected = ALL.map((slot) => ({ slot, to: balanced.slots[slot]?.replicas.current ?? [] }))
+    .filter(({ to }) => to.includes(4))
+    .map(({ slot, to }) => ({ slot, to: to.map((id) => (id === 4 ? 9 : id)) }));
+  assert.deepEqual(planMoves(replacing), expected);
 });
 
 void test('every plan changes nothing when it runs again', () => {
