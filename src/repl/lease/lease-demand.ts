@@ -29,6 +29,9 @@ const MIN_CONTENDED_SLOTS = 3;
 /** Among more writes, collisions are mere chance. The review of an open lease is more lenient, so that it does not flap. */
 const MAX_WRITES_PER_COLLISION = 25;
 
+/** A member that has not taken a lease after this many attempts is passed over. */
+const ATTEMPTS_PER_CANDIDATE = 5;
+
 /** Collisions without a long gap. `writes` is the node's count of writes at the first of them. */
 interface Collisions {
   readonly writes: number;
@@ -49,6 +52,9 @@ interface Demand {
   /** No lease is started before this time. */
   backoffUntilMs: number;
   backoffMs: number;
+  /** The consecutive attempts to get a wide lease started. `attemptMs` is the time of the last of them. */
+  attempts: number;
+  attemptMs: number;
   /**
    * The id of the last journal that had to be closed because a request outside the lease needed its rows. It keeps
    * several such requests from each doubling the backoff.
@@ -91,6 +97,19 @@ export class LeaseDemand {
     if (!isFrequent || seen.slots.size < MIN_CONTENDED_SLOTS) return false;
     demand.eagerUntilMs = nowMs + LEASE_LIMITS.maxGapMs;
     return this.mayTry(demand, nowMs);
+  }
+
+  /** Returns true if this node should acquire the lease that another node has offered it. */
+  noteOffer(span: SpanKey, nowMs: number): boolean {
+    return this.mayTry(this.demandOf(span, nowMs), nowMs);
+  }
+
+  /** Counts an attempt to get a lease started, and returns whose turn it is. The first candidates may be unable to lead. */
+  nextCandidate<T>(span: SpanKey, candidates: readonly T[], nowMs: number): T | undefined {
+    const demand = this.demandOf(span, nowMs);
+    demand.attempts = nowMs - demand.attemptMs > demand.backoffMs + LEASE_LIMITS.maxGapMs ? 0 : demand.attempts + 1;
+    demand.attemptMs = nowMs;
+    return candidates[Math.floor(demand.attempts / ATTEMPTS_PER_CANDIDATE) % candidates.length];
   }
 
   private mayTry(demand: Demand, nowMs: number): boolean {
@@ -164,6 +183,8 @@ export class LeaseDemand {
         eagerUntilMs: 0,
         backoffUntilMs: 0,
         backoffMs: LEASE_LIMITS.minBackoffMs,
+        attempts: 0,
+        attemptMs: Number.NEGATIVE_INFINITY,
         revoked: ZERO_VERSION,
         awaitedMs: Number.NEGATIVE_INFINITY,
       };

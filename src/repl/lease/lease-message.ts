@@ -18,6 +18,7 @@
  * 9 RENEW      the sender cannot accept the journal with this id, whose opening it has missed; please open it anew
  * 10 HELD      the member whose number is the version's actor has the wide lease; please relay to it
  * 11 HELD_SLOT the same, for this slot only
+ * 12 OFFER     the sender has frequent transactions on the wide span; please take its lease
  * ```
  */
 
@@ -39,6 +40,7 @@ export const kind = {
   RENEW: 9,
   HELD: 10,
   HELD_SLOT: 11,
+  OFFER: 12,
 } as const;
 
 export interface LeaseMessage {
@@ -77,6 +79,6 @@ export const LEASE_NEWS = notice({
   since: 'f7e18b6',
   needs: 'leases',
   route: 'leaseholder ↔ replicas',
-  purpose: 'report chosen entries; advertise, renew or end a lease',
+  purpose: 'report chosen entries; offer, advertise, renew or end a lease',
   request: { encode: encodeMessage, decode: decodeMessage },
 });

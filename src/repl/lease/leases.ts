@@ -12,8 +12,8 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { isInSystem, isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
-import { assert } from '../../util/assert.ts';
+import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
+import { assert, must } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import { memberWithActor } from '../register/actors.ts';
@@ -25,6 +25,7 @@ import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import type { RoundGate } from '../replica/round-gate.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { LeaseFollower } from './lease-follower.ts';
+import { candidatesFor } from './lease-spread.ts';
 import { PastJournals } from './past-journals.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
@@ -320,8 +321,7 @@ export class Leases implements RowLeases, WorkLeases {
   noteCollision(slot: number): void {
     const span = this.spans.around(slot);
     if (span === undefined || this.deps.replica.journals.isWide(slot)) return;
-    if (this.demand.noteCollision(span, slot, this.deps.coordinator.counts.changes, this.nowMs()))
-      void this.acquire(span);
+    if (this.demand.noteCollision(span, slot, this.deps.coordinator.counts.changes, this.nowMs())) this.startWide(span);
   }
 
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
@@ -335,8 +335,22 @@ export class Leases implements RowLeases, WorkLeases {
       return;
     }
     if (!span.isWide && this.keeps(slot)) return;
-    const isWanted = this.demand.noteTransaction(span, this.nowMs());
-    if (isWanted && (span.isWide || this.deps.coordinates(slot))) void this.acquire(span);
+    if (!this.demand.noteTransaction(span, this.nowMs())) return;
+    if (span.isWide) this.startWide(span);
+    else if (this.deps.coordinates(slot)) void this.acquire(span);
+  }
+
+  /** Acquires the lease, or offers it to the member that should hold it (lease-spread.ts). */
+  private startWide(span: Span): void {
+    const { view, peers } = this.deps;
+    const topology = must(view.topology, 'a span belongs to a topology');
+    const able = candidatesFor(topology, view.replicas(span.home).current, view.self).filter(
+      (id) => id === view.self || (isPrompt(view, id) && this.takesWork(id)),
+    );
+    const holder = this.demand.nextCandidate(span, able, this.nowMs());
+    if (holder === view.self) void this.acquire(span);
+    else if (holder !== undefined)
+      peers.tell(holder, LEASE_NEWS, { kind: kind.OFFER, slot: span.home, version: ZERO_VERSION });
   }
 
   private async acquire(span: Span): Promise<void> {
@@ -546,6 +560,11 @@ export class Leases implements RowLeases, WorkLeases {
       case kind.HELD_SLOT: {
         const span = message.kind === kind.HELD ? this.spans.at(slot) : spanOfSlot(slot);
         if (span !== undefined) this.heard.add(version.actor, span);
+        break;
+      }
+      case kind.OFFER: {
+        const span = this.deps.replica.journals.isWide(slot) ? undefined : this.spans.at(slot);
+        if (span !== undefined && this.demand.noteOffer(span, this.nowMs())) void this.acquire(span);
         break;
       }
       case kind.AWAITED:

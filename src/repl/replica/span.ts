@@ -9,7 +9,7 @@
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { sameMembers } from '../../cluster/replicas.ts';
+import { sameMembers, setNameOf } from '../../cluster/replicas.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { hasSlot, joinedRanges, sameRanges, type SlotRange, slotRanges } from './slot-list.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
@@ -119,7 +119,7 @@ function spansOf({ slots }: Topology): readonly Span[] {
   const slotsBy = new Map<string, SlotRange[]>();
   for (const { from, end, entry } of stretchesOf(slots)) {
     const { current, incoming } = entry.replicas;
-    const name = current.toSorted((a, b) => a - b).join();
+    const name = setNameOf(current);
     if (incoming.length > 0) continue;
     const span = slotsBy.get(name) ?? [];
     slotsBy.set(name, span);
