@@ -264,6 +264,11 @@ export const clusterOptions = {
       'leases that this node may take to speed up frequent transactions: no (none), ' +
       'slot (on single slots) or all (also on many slots)',
   }),
+  'cluster-gathering': yesNo({
+    initial: true,
+    change: 'live',
+    summary: 'move busy slots that transactions use together into one replica set; set it alike on all nodes',
+  }),
   'cluster-pipeline-order': choice({
     initial: 'all',
     choices: ['all', 'slot'],

@@ -13,7 +13,7 @@ import type { Value, Words } from './api.ts';
 const COMMANDS: ReadonlySet<string> = new Set(
   [
     'info cluster|info cluster|keyslot kv.members kv.ring kv.policy|list latency|histogram latency|ticks latency|requests kv.explain',
-    'slowlog|get kv.hotkeys client|list client|kill kv.backup|status kv.events kv.history',
+    'slowlog|get kv.hotkeys kv.untagged client|list client|kill kv.backup|status kv.events kv.history',
     'kv.repair|status kv.repair|start kv.repair|cancel',
     'kv.rebalance|status kv.rebalance|pause kv.rebalance|resume kv.link|list',
     'scan type exists pttl expire persist renamenx unlink memory|usage',

@@ -15,6 +15,7 @@ import {
   membersIn,
   type NodeFacts,
   slowCommandsIn,
+  untaggedIn,
 } from '../tools/status/node-facts.ts';
 import type { Batch, Status, Value } from './api.ts';
 import { isFailure } from './console-session.ts';
@@ -28,6 +29,7 @@ const NODE_COMMANDS = [
   ['CLUSTER', 'INFO'],
   ['SLOWLOG', 'GET', String(SLOW.count), 'BLOCKING'],
   ['KV.HOTKEYS'],
+  ['KV.UNTAGGED'],
 ];
 
 export interface StatusSource {
@@ -68,7 +70,7 @@ async function askNode(
   member: Member | undefined,
   at: Pick<Batch, 'member'>,
 ): Promise<{ facts: NodeFacts; latency: Value }> {
-  const [info, latency = null, clusterInfo, slow, hot] = await source
+  const [info, latency = null, clusterInfo, slow, hot, untagged] = await source
     .run({ ...at, commands: [infoCommand(member), ...NODE_COMMANDS] })
     .catch((error: unknown) => [{ error: messageOf(error) }]);
   const isGone = member !== undefined && !isThere({ member });
@@ -83,6 +85,7 @@ async function askNode(
     slowReaders: [],
     ...slowCommandsIn(answerOf(slow), source.nowMs, SLOW),
     hotKeys: hotKeysIn(answerOf(hot)),
+    untagged: untaggedIn(answerOf(untagged)),
   };
   return { facts, latency };
 }

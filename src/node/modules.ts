@@ -54,6 +54,7 @@ import { sharedValuesModule } from '../wiring/shared-values/module.ts';
 import { topologyModule } from '../wiring/topology/module.ts';
 import { transferModule } from '../migration/module.ts';
 import { oneServerModule } from '../features/one-server/module.ts';
+import { gatheringModule } from '../features/gathering/module.ts';
 
 export const MODULES: readonly Module[] = [
   historyModule,
@@ -97,6 +98,7 @@ export const MODULES: readonly Module[] = [
   clusterFacadeModule,
   cutOffModule,
   sentinelModule,
+  gatheringModule,
   blockingModule,
   sharedValuesModule,
   oneServerModule,

@@ -229,6 +229,8 @@ export class ClusterWaits implements SharedWaits {
     if (command.access === 'read') return undefined;
     const rows = keyIndexes(command, args).map((i) => runs.rowAt(database, args, i));
     const lease = leaseOver(rows, runs.routeView);
+    // A pop that moves its element is noted as a transaction, and the relay notes what it takes.
+    if (lease === undefined && command.blocks?.target === undefined) runs.relay.together.provider?.note(rows);
     if (lease === undefined || rows.some((row) => beyond(row) !== undefined)) return undefined;
     const isTransaction = command.blocks?.target !== undefined;
     if (isTransaction) runs.writes.transactions++;

@@ -196,7 +196,11 @@ export class TransactionRunner {
         const done = await (forwardTo === undefined
           ? this.runHere(locking, request, lacked)
           : this.forward(forwardTo, locking, request));
-        if (done !== LEASED) return noted(request.client, done);
+        if (done !== LEASED) {
+          // A script may have written keys that it has not declared.
+          if (this.isDemand(request)) runs.relay.together.provider?.note([...write.rows, ...done.written.keys()]);
+          return noted(request.client, done);
+        }
       } else {
         // A pipeline relays its commands itself.
         if (request.isOptional === true) return { reply: null, written: [] };
@@ -227,14 +231,19 @@ export class TransactionRunner {
   /** Counts the transaction as demand for a lease, and returns the test that makes it yield to one. */
   private watchForLease(
     write: TransactionWrite,
-    { calls, deadlineMs, isOptional, hasExec }: Omit<Request, 'client' | 'rows'>,
+    request: Omit<Request, 'client' | 'rows'>,
   ): TransactionRun['isLeased'] {
     const { runs } = this;
+    if (this.isDemand(request)) runs.relay.leases?.noteTransaction(write.rows);
+    return () => leaseFor(write, runs.routeView) !== undefined && runs.coordinator.nowMs() < request.deadlineMs;
+  }
+
+  /** Whether the commands need a transaction, and write. */
+  private isDemand({ calls, isOptional, hasExec }: Omit<Request, 'client' | 'rows'>): boolean {
     const isPlain = (call: RowCommand): boolean =>
-      runs.seemsToRead(call) ||
+      this.runs.seemsToRead(call) ||
       (isOptional === true && hasExec !== true && keyIndexes(call.command, call.args).length === 1);
-    if (!calls.every(isPlain)) runs.relay.leases?.noteTransaction(write.rows);
-    return () => leaseFor(write, runs.routeView) !== undefined && runs.coordinator.nowMs() < deadlineMs;
+    return !calls.every(isPlain);
   }
 
   /**

@@ -100,6 +100,8 @@ const FIRST_RELEASE = {
   'field-events': 'next',
   /** Answers SENTINEL_MASTER, and gossips its `sentinel-port`: features/sentinel/. */
   'sentinel-master': 'next',
+  /** Takes FOOTPRINTS: features/gathering/. */
+  gathering: 'next',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
   corrections: 'next',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */

@@ -54,6 +54,7 @@ export const OPERATOR_STOPS: Stops = {
     await tour.play(`
       CLUSTER KEYSLOT greeting => 12714
       KV.HOTKEYS => […]
+      KV.UNTAGGED => ${inCluster('[]')}
       KV.LEDGER RESET => OK
       KV.MEMBERS => ${inCluster('[[…alive…] […alive…] […alive…]]')}
       KV.RING => ${inCluster('[[member 1 slots [0 16383] …]')}

@@ -88,6 +88,11 @@ export class Rebalancer {
     return this.core.progress;
   }
 
+  /** Whether this node is the rebalancer, and has found nothing to move. */
+  get isBalanced(): boolean {
+    return this.core.isBalanced;
+  }
+
   close(): void {
     this.life.end();
     this.stopListening();

@@ -22,6 +22,7 @@ import type { RunDeps } from '../client-command.ts';
 import type { ForwardedCommand } from '../codecs/forward-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
 import type { SentScripts } from '../sent-scripts.ts';
+import { USED_TOGETHER, type UsedTogether } from '../used-together.ts';
 import { HeldParcel } from './held-parcel.ts';
 import {
   commandsIn,
@@ -68,6 +69,7 @@ export interface RelayRequest extends Request {
 export type RelayedStep = { readonly reply: Reply; readonly written: readonly RowName[] } | 'declined' | 'unleased';
 
 export class CommandRelay implements ParcelReceiver {
+  readonly together: Hooked<UsedTogether>;
   private readonly runs: RunDeps;
   private readonly host: ClusterDeps;
   private readonly sent: SentScripts;
@@ -87,6 +89,7 @@ export class CommandRelay implements ParcelReceiver {
       this.flush,
     );
     this.leasesHook = host.server.hooks.use(WORK_LEASES);
+    this.together = host.server.hooks.use(USED_TOGETHER);
     this.standIns = [false, true].map((isResp3) => standInFor(host.server, { isResp3, database: 0 }));
   }
 
@@ -115,6 +118,7 @@ export class CommandRelay implements ParcelReceiver {
 
   /** The caller must call `flush` in this tick. */
   add(lease: LeaseAddress, request: RelayRequest): void {
+    if (request.isTransaction || request.steps.length === 1) this.together.provider?.note(request.rows);
     this.delay.arrived(request.client, commandsIn(request.steps));
     const open = this.filling.findLast((each) => each.lease.home === lease.home && each.lease.holder === lease.holder);
     if (open?.add(request) !== true) this.filling.push(new SentParcel(this, lease, request));

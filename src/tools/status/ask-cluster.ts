@@ -18,6 +18,7 @@ import {
   numberIn,
   slowCommandsIn,
   slowReadersIn,
+  untaggedIn,
 } from './node-facts.ts';
 
 /** A node that needs longer for an answer is of no use to its clients either. */
@@ -55,6 +56,11 @@ export async function askCluster(parts: AskParts, first: Address, login: Login):
 /** A node that is alone, or too busy, refuses these; whatever else is wrong with it shows in its own state. */
 function whenRefused(error: unknown): Answer {
   if (error instanceof RemoteError && !/^(?:NOAUTH|WRONGPASS|NOPERM)/.test(error.message)) return '';
+  throw error;
+}
+
+function whenDenied(error: unknown): Answer {
+  if (error instanceof RemoteError) return '';
   throw error;
 }
 
@@ -102,6 +108,8 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
         ...slowCommandsIn(slow, parts.clock.wallMs(), SLOW),
         // Nodes of an older release do not know it.
         hotKeys: hotKeysIn(await server.call('KV.HOTKEYS').catch(whenRefused)),
+        // A user whose rules were written for an earlier release may lack this command.
+        untagged: untaggedIn(await server.call('KV.UNTAGGED').catch(whenDenied)),
       };
     });
   } catch (error) {

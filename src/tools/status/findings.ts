@@ -32,6 +32,7 @@ import {
   type SlowReader,
 } from './node-facts.ts';
 import { ofFewCopies, ofLostCopies, ofMoves, ofNotServing, ofUnservedSlots, ofVoters } from './slots.ts';
+import { ofUntagged } from './untagged.ts';
 
 /** A disk with less free space than this share of the data may be full after the next compaction. */
 const FREE_SHARE = 0.25;
@@ -71,6 +72,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofFewCopies(facts),
     ...ofComparing(nodes),
     ...ofOrdering(nodes),
+    ...ofUntagged(nodes),
     ...(asked === undefined ? [] : ofDeletions(asked)),
     ...ofBackups(facts, nowMs),
     ...ofArchive(nodes, nowMs),

@@ -59,6 +59,12 @@ export interface HotKey {
   readonly share: number;
 }
 
+/** A prefix whose keys the node's clients use in transactions across replica sets. */
+export interface UntaggedPrefix {
+  readonly prefix: string;
+  readonly perSecond: number;
+}
+
 /**
  * What came of asking a node: it `answers`, `refuses` (with an error), is `silent` (takes a connection and says
  * nothing), `absent` (refuses connections), or `replaced` (another node answers there).
@@ -81,6 +87,7 @@ export interface NodeFacts {
   /** The time that they are from: the slow log may be full of newer ones. */
   readonly slowSeconds: number;
   readonly hotKeys: readonly HotKey[];
+  readonly untagged?: readonly UntaggedPrefix[];
 }
 
 export interface ClusterFacts {
@@ -176,6 +183,14 @@ export function hotKeysIn(reply: Answer): HotKey[] {
   }));
 }
 
+/** The prefixes in a reply to KV.UNTAGGED. */
+export function untaggedIn(reply: Answer): UntaggedPrefix[] {
+  return mapsIn(reply).map((fields) => ({
+    prefix: fields.get('prefix') ?? '',
+    perSecond: Number(fields.get('per-second')),
+  }));
+}
+
 /** The members in a reply to KV.MEMBERS. With `isTls`, their addresses are those of their TLS ports. */
 export function membersIn(reply: Answer, isTls = false): Member[] {
   return mapsIn(reply).map((fields) => {
@@ -227,7 +242,9 @@ const SHOWN_LETTERS = 60;
  * What this program asks itself, and other programs that watch: these are slow only if everything is, so they are never
  * blamed.
  */
-const WATCHING = new Set('info ping hello client cluster slowlog latency kv.members kv.ring kv.hotkeys'.split(' '));
+const WATCHING = new Set(
+  'info ping hello client cluster slowlog latency kv.members kv.ring kv.hotkeys kv.untagged'.split(' '),
+);
 
 /** Their second word, a script or its name, says more than the first. */
 const SCRIPTS = /^(?:eval|fcall)/i;

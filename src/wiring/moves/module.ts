@@ -68,6 +68,8 @@ export const movesModule = defineClusterModule({
     });
     const { features } = keyspace;
     return {
+      rebalancer,
+      measure,
       rebalance: new RebalanceControl({ env, keeper, register, features, progress, planning: { env, measure } }),
       stop() {
         rebalancer.close();

@@ -106,6 +106,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     missChance: random.pick([0, 0, 0.02, 0.3]),
     blobValueBytes: new Prng(seed).split('blob files').pick([undefined, undefined, undefined, 16, 100]),
     ingests: new Prng(seed).split('ingestion').chance(0.75),
+    gathers: new Prng(seed).split('gathering').chance(0.6),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,

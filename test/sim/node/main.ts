@@ -182,6 +182,7 @@ function printSummary(
       `${total((r) => r.undecided)} keys undecided, ${total((r) => r.repaired)} repaired; ${total((r) => r.crashes)} crashes, ${total((r) => r.pauses)} pauses, ` +
       `${total((r) => r.cuts)} cuts, ${total((r) => r.fatals)} failed disks, ${total((r) => r.injected)} faults, ${total((r) => r.misses)} cache misses; ` +
       `${total((r) => r.episodes)} episodes, ${total((r) => r.episodesWithJournal)} with a journal open; ${total((r) => r.ingested)} runs ingested; ` +
+      `${total((r) => r.gatherings)} gatherings; ` +
       `${total((r) => r.segmentMerges)} merges of segments; ` +
       `${total((r) => r.virtualMs)} ms virtual, ${total((r) => r.events)} events in ${seconds.toFixed(1)} s, ` +
       `${cpuSeconds().toFixed(1)} s of CPU`,

@@ -13,6 +13,7 @@ import { must } from '../../../src/util/assert.ts';
 import { Prng } from '../prng.ts';
 import { keyName, readingOf, SimClient } from './client.ts';
 import { thresholds } from '../../../src/repl/lease/lease-demand.ts';
+import { gatherLimits } from '../../../src/features/gathering/limits.ts';
 import { formationOf, type Formation } from './formation.ts';
 import { HintWriter } from './hint-writer.ts';
 import { History, type Outcome } from './history.ts';
@@ -100,6 +101,8 @@ export interface SceneResult {
   readonly fatals: number;
   readonly misses: number;
   readonly ingested: number;
+  /** How often the rebalancer began to gather slots. */
+  readonly gatherings: number;
   readonly events: number;
   readonly virtualMs: number;
   /** The last things that happened. */
@@ -150,6 +153,10 @@ const STEP_MS = 20;
 const FINAL_TRIES = 200;
 const FINAL_PAUSE_MS = 50;
 
+const USUAL_GATHERING = { ...gatherLimits };
+/** With these limits, groups change from window to window, and so slots move all through a run. */
+const EAGER_GATHERING = { windowMs: 150, windows: 2, steadyWindows: 2, minPerSecond: 0, maxStrayShare: 1 };
+
 const SHOWN_NOTES = 120;
 const FNV_START = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
@@ -161,6 +168,7 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
   const scene = new Scene(options, swarm, formation);
   thresholds.wide = swarm.hasWideJournals ? 2 : Infinity;
   thresholds.collisions = swarm.hasWideJournals ? 6 : Infinity;
+  Object.assign(gatherLimits, USUAL_GATHERING, swarm.gathers === true ? EAGER_GATHERING : {});
   const unhandled = (reason: unknown): void => scene.threw(reason);
   process.on('unhandledRejection', unhandled);
   try {
@@ -190,6 +198,7 @@ class Scene extends SimCluster {
   private digest = FNV_START;
   private undecided = 0;
   private repaired = 0;
+  private gatherings = 0;
   private isOpen = false;
 
   constructor(options: SceneOptions, swarm: Swarm, formation: Formation | undefined) {
@@ -508,6 +517,7 @@ class Scene extends SimCluster {
   override note(event: string): void {
     const line = `${(this.loop.nowUs / 1000).toFixed(3).padStart(10)} ${event}`;
     this.options.onNote?.(line);
+    if (event.includes('gathering slots that')) this.gatherings++;
     this.events.push(line);
     if (this.events.length > 4 * SHOWN_NOTES) this.events.splice(0, 2 * SHOWN_NOTES);
     let { digest } = this;
@@ -548,6 +558,7 @@ class Scene extends SimCluster {
       injected: sum(this.network.injected) + this.machines.reduce((total, { disk }) => total + sum(disk.injected), 0),
       fatals: this.machines.reduce((total, { fatals }) => total + fatals, 0),
       ingested: this.machines.reduce((total, { ingestedRuns }) => total + ingestedRuns, 0),
+      gatherings: this.gatherings,
       misses: this.machines.reduce((total, { misses }) => total + misses, 0),
       events: this.loop.eventCount,
       virtualMs: Math.round(this.loop.nowUs / 1000),

@@ -113,6 +113,8 @@ export interface Swarm {
   readonly blobValueBytes?: number | undefined;
   /** Whether a new replica ingests even the smallest run of rows. */
   readonly ingests?: boolean;
+  /** Whether the rebalancer gathers slots after a few transactions. */
+  readonly gathers?: boolean;
   /** Mean time between troubles. */
   readonly troubleMs: number;
   readonly kills: boolean;
