@@ -9,12 +9,17 @@ import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { memberWithActor } from '../register/actors.ts';
+import { downOf, tallyOf } from '../register/quorum.ts';
+import type { Entry } from '../replica/journal-state.ts';
 import type { LeaseDemand } from './lease-demand.ts';
 import { type LeaseDeps, limitMs, writeJournal } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
 import { LeaseRevoker } from './lease-revoker.ts';
 import { isAnyMoving } from '../../cluster/slot-stretches.ts';
+
+/** An entry that so many successive reviews find pending has been forgotten by its holder. */
+const REVIEWS_UNTIL_FORGOTTEN = 3;
 
 /** A wait for another node to close the journal `id`. */
 interface Closing {
@@ -30,12 +35,16 @@ export class LeaseFollower {
   private readonly closings = new Map<number, Closing>();
   /** The watches on leaseholders for whose entries reads are waiting, by home slot. */
   private readonly awaited = new Map<number, Timer>();
+  /** How many successive reviews have found each of these entries pending. */
+  private reviewed = new Map<Entry, number>();
+  private readonly isOwn: (home: number) => boolean;
 
   /** `isOwn` says whether this node has a lease at a home slot, in any state. */
   constructor(deps: LeaseDeps, demand: LeaseDemand, isOwn: (home: number) => boolean) {
     const { env, view, replica } = deps;
     this.deps = deps;
     this.demand = demand;
+    this.isOwn = isOwn;
     this.revoker = new LeaseRevoker({
       view,
       abstaining: replica.journals.abstaining,
@@ -151,6 +160,27 @@ export class LeaseFollower {
     if (holder === undefined || !view.supports(holder, 'rejoining')) return false;
     peers.tell(holder, LEASE_NEWS, { kind: kind.RENEW, slot: home, version: id });
     return true;
+  }
+
+  /**
+   * Finds the outcome of entries that no request waits for, as after a crash of their holder. Until then the replicas may
+   * differ in the entry's rows, and repair does not see that.
+   */
+  review(): void {
+    const { view, replica } = this.deps;
+    const before = this.reviewed;
+    const unwritable = replica.journals.unwritableEntries();
+    this.reviewed = new Map();
+    if (view.isLate(view.self)) return;
+    for (const { home, id } of replica.journals.opened) {
+      const entry = replica.journals.pendingAt(home);
+      if (entry === undefined || unwritable.has(home) || this.isOwn(home)) continue;
+      const tally = tallyOf(view.replicas(home));
+      if (tally.isHopeless(downOf(view, tally))) continue;
+      const reviews = 1 + (before.get(entry) ?? 0);
+      if (reviews < REVIEWS_UNTIL_FORGOTTEN) this.reviewed.set(entry, reviews);
+      else if (!this.requestRenewal(home, id)) this.requestClose(home, id);
+    }
   }
 
   /** Called when the journal has changed at this replica, before its waiting requests run again. */

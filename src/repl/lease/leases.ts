@@ -117,6 +117,7 @@ export class Leases implements RowLeases, WorkLeases {
     this.life.own(
       env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
         this.heard.sweep();
+        this.follower.review();
         for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
       }),
     );
