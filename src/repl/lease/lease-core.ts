@@ -325,7 +325,7 @@ export class LeaseCore {
     this.transactions += count;
   }
 
-  /** Counts single-key writes for the periodic review of the lease. */
+  /** Counts commands that need no lease, for its periodic review. The writes of a transaction are not among them. */
   countWrite(count = 1): void {
     this.writes += count;
   }

@@ -106,6 +106,7 @@ export class Leaseholder {
 
   submit(work: RoundWork): void {
     if (work.transactions > 0) this.deps.core.countTransaction(this.deps.nowMs(), work.transactions);
+    this.deps.core.countWrite(work.plainCommands);
     this.work.push(work);
     this.delay.arrived(work.origin, work.commands);
     this.schedule();
@@ -292,9 +293,8 @@ export class Leaseholder {
       this.startRound();
       return;
     }
-    const { writes, waking, counts } = must(round.rows, 'a chosen round has run');
-    deps.core.countWrite(counts.writes);
-    if (counts.contended > 0) deps.core.countTransaction(deps.nowMs(), counts.contended);
+    const { writes, waking, contended } = must(round.rows, 'a chosen round has run');
+    if (contended > 0) deps.core.countTransaction(deps.nowMs(), contended);
     const finished = this.sortOut(round);
     // Under a lease, a two-phase commit releases its locks by register writes, which run after the round's commands.
     if (round.changes.length > 0) this.retryLocked();

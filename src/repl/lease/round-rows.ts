@@ -50,8 +50,8 @@ export class RoundRows {
   readonly writes = new Map<RowName, Uint8Array | undefined>();
   /** The rows of commands on which blocked clients must be woken. A register write does that itself. */
   readonly waking = new Set<RowName>();
-  /** How many rows commands have written, and how many of those writes have met another client's. */
-  readonly counts = { writes: 0, contended: 0 };
+  /** How many writes of commands have met another client's. */
+  contended = 0;
   private readonly stored = new Map<RowName, Held<Uint8Array>>();
   private tasks: Map<RowName, readonly RowTask[]> | undefined = undefined;
   private readonly overlapping: Writes | undefined;
@@ -84,8 +84,7 @@ export class RoundRows {
   write(row: RowName, state: Uint8Array | undefined): void {
     const before = must(this.stored.get(row), 'a command reads a row before it writes it').value;
     assert(!isLockedState(before), 'a leased command never writes a row that a transaction has locked');
-    this.counts.writes++;
-    if (this.overlapping?.has(row) === true) this.counts.contended++;
+    if (this.overlapping?.has(row) === true) this.contended++;
     this.bytes += (state?.length ?? 0) - (this.writes.get(row)?.length ?? 0);
     this.writes.set(row, state);
     if (mayWake(before, state)) this.waking.add(row);

@@ -25,6 +25,8 @@ export interface RoundWork {
   readonly commands: number;
   /** How many of its requests would be transactions without the lease. */
   readonly transactions: number;
+  /** The number of commands in its other requests. */
+  readonly plainCommands: number;
   /** Runs the commands. A round may run them again, and only the last run counts. */
   run(rows: RoundRows): Wait | undefined;
   /** Called when the last run is proposed. Returns what lets another node find its answer after a failure. */

@@ -44,6 +44,7 @@ export class HeldParcel implements RoundWork {
   readonly deadlineMs: number;
   readonly commands: number = 0;
   readonly transactions: number = 0;
+  readonly plainCommands: number = 0;
   private readonly deps: Deps;
   private readonly parcel: Parcel;
   private readonly sender: Ended | LearnerReply;
@@ -64,8 +65,10 @@ export class HeldParcel implements RoundWork {
     this.learner = parcel.isLearner ? parcel.origin : 0;
     this.deadlineMs = deps.coordinator.nowMs() + parcel.leftMs;
     for (const { isTransaction, steps } of parcel.requests) {
+      const commands = commandsIn(steps);
       if (isTransaction) this.transactions++;
-      this.commands += commandsIn(steps);
+      else this.plainCommands += commands;
+      this.commands += commands;
     }
     if (typeof sender === 'function') this.sender = sender;
     else {

@@ -70,7 +70,7 @@ export class ParcelRun implements ParcelAnswer {
     if (!this.runTogether(requests))
       requests.forEach((request, i) => this.runApart(request, this.results[i] as Result));
     // Requests that outnumber their keys have shared some.
-    if (this.versions.size > 0 && requests.length > this.versions.size) rows.counts.contended++;
+    if (this.versions.size > 0 && requests.length > this.versions.size) rows.contended++;
   }
 
   /** Whether it has nothing to tell the origin. */
@@ -168,7 +168,7 @@ export class ParcelRun implements ParcelAnswer {
     if (bytes > this.limits.maxAnswerBytes || used.length > MAX_ROWS) return false;
     this.answerBytes = bytes;
     for (const [row, state] of writes) {
-      if (rows.writes.has(row) && !versions.has(row)) rows.counts.contended++;
+      if (rows.writes.has(row) && !versions.has(row)) rows.contended++;
       rows.write(row, state);
       versions.set(row, this.version);
     }

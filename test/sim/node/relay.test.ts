@@ -66,6 +66,23 @@ scenario(
   },
 );
 
+scenario('a lease outlasts long pipelines of scripts, and ends under long pipelines of plain writes', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  const play = async (commandOf: (key: string) => string[]): Promise<void> => {
+    for (let ms = 0; ms < LEASE_LIMITS.minAgeMs + 2 * LEASE_LIMITS.reviewMs; ms += 250) {
+      await stage.askAll(1, KEYS.slice(0, 60).map(commandOf));
+      await stage.loop.advance(250);
+    }
+  };
+  await load.lease(1);
+  await play((key) => ['EVAL', `redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])`, '2', 'id', key]);
+  assert.deepEqual([await load.info(1, 'journals_opened'), await load.info(1, 'journals')], [1, 1]);
+  await stage.ask(1, 'MSET', 'a', '1', 'b', '2');
+  await play((key) => ['SET', key, 'plain']);
+  assert.equal(await load.info(1, 'journals'), 0);
+});
+
 scenario(
   'the commands of a pipeline fail one by one, and a WATCH sees a key that they create and delete',
   async (seed) => {
