@@ -105,18 +105,7 @@ export class Acceptor {
    * applies to. `next` is the ballot to promise along with the acceptance. Requires: next ≥ ballot.
    */
   accept(row: RowName, ballot: Version, next: Version, held: Version, base?: Version): AcceptVerdict {
-    if (equalVersions(ballot, held)) {
-      if (!this.clock.observe(next.stamp)) return AHEAD;
-      this.promises.raise(row, next);
-      return REPEAT;
-    }
-    if (this.promises.isAbove(row, ballot) || compareVersions(ballot, held) <= 0) {
-      return { kind: 'conflict', max: maxVersion(this.promises.of(row), held), held };
-    }
-    if (base !== undefined && !this.hasBase(base, held)) return NEED;
-    if (!this.clock.observe(next.stamp)) return AHEAD;
-    this.promises.raise(row, next);
-    return APPLY;
+    return this.decide(row, ballot, next, held, this.promises.isAbove(row, ballot), base);
   }
 
   /**
@@ -124,12 +113,27 @@ export class Acceptor {
    * not count. Otherwise a busy key would outbid every such write between its two phases.
    */
   acceptAlone(row: RowName, ballot: Version, next: Version, held: Version): AcceptVerdict {
-    const verdict = this.accept(row, ballot, next, held);
-    if (verdict.kind !== 'conflict' || compareVersions(ballot, held) <= 0) return verdict;
-    if (compareVersions(this.promises.ofSlot(slotOfRow(row)), ballot) > 0) return verdict;
+    const isOutbid = compareVersions(this.promises.ofSlot(slotOfRow(row)), ballot) > 0;
+    return this.decide(row, ballot, next, held, isOutbid, undefined);
+  }
+
+  private decide(
+    row: RowName,
+    ballot: Version,
+    next: Version,
+    held: Version,
+    isOutbid: boolean,
+    base: Version | undefined,
+  ): AcceptVerdict {
+    const isRepeated = equalVersions(ballot, held);
+    if (!isRepeated) {
+      if (isOutbid || compareVersions(ballot, held) < 0)
+        return { kind: 'conflict', max: maxVersion(this.promises.of(row), held), held };
+      if (base !== undefined && !this.hasBase(base, held)) return NEED;
+    }
     if (!this.clock.observe(next.stamp)) return AHEAD;
     this.promises.raise(row, next);
-    return APPLY;
+    return isRepeated ? REPEAT : APPLY;
   }
 
   /**
