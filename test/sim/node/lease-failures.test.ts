@@ -64,19 +64,22 @@ for (const [how, fail] of Object.entries(FAILURES)) {
   }
 }
 
-scenario('an entry whose holder has crashed is applied everywhere, although no client asks for its keys', async (seed) => {
-  const load = await LeaseLoad.open(seed);
-  const { stage } = load;
-  await load.lease(VICTIM);
-  machineAt(stage, VICTIM).end('killed');
-  const pending = (): number =>
-    stage.machines.filter((each) => each.node && clusterOf(each).replica.journals.pendingAt(0) !== undefined).length;
-  assert.equal(pending(), 2, 'the holder has died before its commit notice');
-  machineAt(stage, VICTIM).start();
-  await stage.loop.advance(5_000);
-  assert.equal(pending(), 0);
-  await load.finish();
-});
+scenario(
+  'an entry whose holder has crashed is applied everywhere, although no client asks for its keys',
+  async (seed) => {
+    const load = await LeaseLoad.open(seed);
+    const { stage } = load;
+    await load.lease(VICTIM);
+    machineAt(stage, VICTIM).end('killed');
+    const pending = (): number =>
+      stage.machines.filter((each) => each.node && clusterOf(each).replica.journals.pendingAt(0) !== undefined).length;
+    assert.equal(pending(), 2, 'the holder has died before its commit notice');
+    machineAt(stage, VICTIM).start();
+    await stage.loop.advance(5_000);
+    assert.equal(pending(), 0);
+    await load.finish();
+  },
+);
 
 scenario('two replicas start more leases than a journal can list, and the third catches up', async (seed) => {
   const load = await LeaseLoad.open(seed);
