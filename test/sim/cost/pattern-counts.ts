@@ -1,5 +1,6 @@
 /** Plays the patterns of `npm run bench -- patterns` on simulated nodes, and counts what a step costs. */
 
+import { gatherLimits } from '../../../src/features/gathering/limits.ts';
 import { type Pattern, type Player, PLAYERS, times, WRITER_INTERVAL_MS } from '../../bench/patterns/pattern.ts';
 import { Prng } from '../prng.ts';
 import { combine } from './meter.ts';
@@ -7,6 +8,8 @@ import { type Cost, Rig, ROUND_TRIP_MS, type Shape } from './rig.ts';
 
 export interface PlayedShape extends Shape {
   readonly isLastDown?: boolean;
+  /** Whether the pattern is played until its slots have been gathered, before it is counted. */
+  readonly settles?: boolean;
 }
 
 export const SHAPES: Readonly<Record<string, PlayedShape>> = {
@@ -23,8 +26,13 @@ const STEPS = 6;
 /** The time in which the nodes notice a dead one. */
 const FAILURE_MS = 3_000;
 
+/** With these, gathering decides after 0.6 s instead of twelve, and has time to do so twice. */
+const SHORT_WINDOW_MS = 100;
+const SETTLING_MS = 2_500;
+
 /** Each pattern gets new nodes, so that a change to one leaves the counts of the others alone. */
 export async function costOfStep(pattern: Pattern, shape: PlayedShape): Promise<Cost> {
+  if (shape.settles === true) gatherLimits.windowMs = SHORT_WINDOW_MS;
   const rig = await Rig.open(shape);
   let { nodes } = shape;
   if (shape.isLastDown === true) {
@@ -40,7 +48,9 @@ export async function costOfStep(pattern: Pattern, shape: PlayedShape): Promise<
     );
     await pattern.fill?.(players[0] as Player);
     if (pattern.channels !== undefined) await (await rig.connect(nodes - 1, 'text')).subscribe(pattern.channels);
-    await play(rig, pattern, players);
+    const settledMs = rig.stage.nowMs + (shape.settles === true ? SETTLING_MS : 0);
+    do await play(rig, pattern, players);
+    while (rig.stage.nowMs < settledMs);
     return play(rig, pattern, players);
   });
 }

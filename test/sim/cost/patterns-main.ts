@@ -9,11 +9,12 @@ import type { Cost } from './rig.ts';
 
 const TABLE = 'test/sim/cost/patterns.txt';
 
-const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write] [--emulate]
+const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write] [--emulate] [--settled]
 
 Prints the lines that differ from ${TABLE}. --write rewrites the whole table.
 --emulate sets emulate-standalone, and lists the lines with a count that is more than a tenth higher. It passes no
-verdict, because any further message changes the schedule, and with it the counts of contended patterns.`;
+verdict, because any further message changes the schedule, and with it the counts of contended patterns.
+--settled first plays each pattern until its slots have been gathered, and only prints the counts.`;
 
 const COLUMNS: readonly (readonly [title: string, count: keyof Cost, decimals: number])[] = [
   ['round trips', 'roundTrips', 1],
@@ -38,12 +39,14 @@ const { values } = commandLine(HELP, {
     only: { type: 'string' },
     shapes: { type: 'string' },
     write: { type: 'boolean', default: false },
+    settled: { type: 'boolean', default: false },
     emulate: { type: 'boolean', default: false },
   },
 });
 const isWhole = values.only === undefined && values.shapes === undefined;
 if (values.write && !isWhole) refuse('--write needs all patterns and shapes');
-if (values.write && values.emulate) refuse('the table has the counts without --emulate');
+if (values.write && (values.emulate || values.settled))
+  refuse('the table has the counts without --emulate and --settled');
 const flags = values.emulate ? ['--emulate-standalone', 'yes'] : [];
 useSlots(256);
 // The product is loaded only after it has been patched.
@@ -63,14 +66,15 @@ let differing = 0;
 console.log(`  ${lines[0]}`);
 for (const [name, pattern] of chosenPatterns(values.only)) {
   for (const shape of values.shapes?.split(',') ?? Object.keys(SHAPES)) {
-    const cost = await costOfStep(pattern, { ...(SHAPES[shape] ?? refuse(`there is no shape ${shape}`)), flags });
+    const known = SHAPES[shape] ?? refuse(`there is no shape ${shape}`);
+    const cost = await costOfStep(pattern, { ...known, flags, settles: values.settled });
     const line = lineOf(
       name,
       shape,
       COLUMNS.map(([, count, decimals]) => cost[count].toFixed(decimals)),
     );
     const before = recorded.find((each) => each.startsWith(lineOf(name, shape, [])));
-    const differs = values.emulate ? hasRisen(line, before ?? '') : line !== before;
+    const differs = values.emulate ? hasRisen(line, before ?? '') : values.settled || line !== before;
     if (differs) differing++;
     if (differs) console.log(`${before === undefined ? '' : `- ${before}\n`}+ ${line}`);
     lines.push(line);
@@ -78,6 +82,7 @@ for (const [name, pattern] of chosenPatterns(values.only)) {
 }
 
 if (values.write) writeFileSync(ROOT + TABLE, `${lines.join('\n')}\n`);
+else if (values.settled) console.log('The lines with + have the settled counts.');
 else if (values.emulate) {
   console.log(`In ${differing} of ${lines.length - 1} lines a count is more than a tenth higher.`);
 } else if (lines.every((line) => recorded.includes(line)) && (!isWhole || lines.length === recorded.length)) {
