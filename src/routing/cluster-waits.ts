@@ -194,6 +194,9 @@ export class ClusterWaits implements SharedWaits {
       this.watch.add(rows);
       // Without a subscription during that try, a write that followed it has sent no notice.
       if (!isEmpty || rows.some((row, i) => this.watch.get(row) !== watched[i])) await this.firstPass(waiter, rows);
+      // An idle worker's polls find nothing, and should start no lease.
+      if (relayed === undefined && isConsumed(waiter.blocks) && !this.isWaiting(waiter))
+        this.rows.relay.leases?.notePop(rows);
     } finally {
       this.starting.delete(waiter);
       this.rest(waiter);

@@ -319,6 +319,12 @@ export class Leases implements RowLeases, WorkLeases {
     if (slots.size === 1 || this.spans.of(slots) !== undefined) this.noteDemand(slots);
   }
 
+  notePop(rows: readonly RowName[]): void {
+    const slots = new Set(rows.map(slotOfRow));
+    // Pops alone do not justify a lease on all keys of the cluster.
+    if (slots.size > 1 && this.spans.all().length > 1) this.noteContention(slots);
+  }
+
   noteCollision(slot: number): void {
     const span = this.spans.around(slot);
     if (span === undefined || this.deps.replica.journals.isWide(slot)) return;

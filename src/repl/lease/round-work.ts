@@ -56,6 +56,8 @@ export interface WorkLeases {
   noteTransaction(rows: Iterable<RowName>): void;
   /** Reports that a busy key holds up a pipeline on these slots, which one lease could run in a single round. */
   noteContention(slots: ReadonlySet<number>): void;
+  /** Reports that a blocking pop has been served at once without a lease, which takes a request for each of its keys. */
+  notePop(rows: readonly RowName[]): void;
   /** Reports that another node's write has found its key in this slot being written. */
   noteCollision(slot: number): void;
 }

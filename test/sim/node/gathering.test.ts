@@ -65,17 +65,19 @@ class Queues {
     await this.stage.until(() => queues.every((queue) => this.isGathered(queue)), 'the queues are gathered', 20);
   }
 
-  /** Returns the machine whose wide lease has the queue. */
-  async holderOf(queue: string): Promise<number> {
+  /** Returns the machine whose wide lease has the queue, or -1. */
+  holderNow(queue: string): number {
     const slot = slotOfRow(rowOf(queue));
-    const find = (): number =>
-      this.stage.machines.findIndex(({ node }) => {
-        const cluster = node && clusterOf(node);
-        const actor = cluster?.replica.journals.isWide(slot) === true && cluster.replica.journals.leaseholderOf(slot);
-        return cluster !== undefined && actor === cluster.coordinator.actor;
-      });
-    await this.stage.until(() => find() >= 0, 'a lease has the queue', 20);
-    return find();
+    return this.stage.machines.findIndex(({ node }) => {
+      const cluster = node && clusterOf(node);
+      const actor = cluster?.replica.journals.isWide(slot) === true && cluster.replica.journals.leaseholderOf(slot);
+      return cluster !== undefined && actor === cluster.coordinator.actor;
+    });
+  }
+
+  async holderOf(queue: string): Promise<number> {
+    await this.stage.until(() => this.holderNow(queue) >= 0, 'a lease has the queue', 20);
+    return this.holderNow(queue);
   }
 
   async finish(): Promise<void> {
@@ -218,13 +220,13 @@ scenario('slots with a single copy are gathered, as on one machine with shards',
 });
 
 scenario(
-  'the keys of a blocking pop are gathered, and a blocked client is served at their new replicas',
+  'the keys of a blocking pop are gathered and leased, and a blocked client is served at their new replicas',
   async (seed) => {
     const queues = await Queues.open(seed);
     const { stage } = queues;
     const blocked = stage.begin(1, 'BRPOP', ...times(WORKERS, (i) => `{mail:working:${i}}idle`), '0');
-    for (let jobs = 0; !queues.isGathered('mail'); jobs++) {
-      assert.ok(jobs < 500, 'the keys are not gathered');
+    for (let jobs = 0; !queues.isGathered('mail') || queues.holderNow('mail') < 0; jobs++) {
+      assert.ok(jobs < 500, 'the keys are not gathered under a lease');
       await stage.ask(jobs % 5, 'LPUSH', 'mail', String(jobs));
       assert.equal(await stage.ask(3, 'BRPOP', ...keysOf('mail'), '1'), `[$mail $${jobs}]`);
       await stage.loop.advance(THINK_MS);
