@@ -159,6 +159,7 @@ export class Host {
   private log(line: string): void {
     const { timeline } = this.options;
     timeline.append(this.name, line);
+    if (line.includes('gathering slots that')) timeline.count('gatherings');
     if (!isErrorLine(line)) return;
     if (performance.now() < this.fullUntilMs && DISK_ERRORS.test(line))
       timeline.count('logged errors with an explanation');

@@ -13,6 +13,7 @@ import { startEveryday } from './everyday.ts';
 import { Operator } from './operator.ts';
 import { Pace } from './pace.ts';
 import { Payments } from './payments.ts';
+import { Queues } from './queues.ts';
 import { Registers } from './registers.ts';
 import { MIN_STEADY_MS, Resources } from './resources.ts';
 import type { Site } from './site.ts';
@@ -50,7 +51,7 @@ export class Soak {
     await application.createUsers();
     await startEveryday(application);
     const payments = new Payments(application);
-    const checked = [payments, new Registers(application), await Documents.start(application)];
+    const checked = [payments, new Queues(application), new Registers(application), await Documents.start(application)];
     pace.adjust(site).catch((error: unknown) => site.timeline.violate(error));
     const backups = new Backups(site, payments);
     await backups.start();
@@ -58,6 +59,7 @@ export class Soak {
     const resources = (this.resources = new Resources(application));
     // The veteran restarts in any case, to load the probe of its heap.
     await operator.upgrade(plan.upgrades ? site.hosts : [site.veteran]);
+    if (plan.upgrades) await operator.narrow();
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
 
     const [reshapedMs] = await Promise.all([
