@@ -35,6 +35,8 @@ const VECTORS_CHANCE = 0.15;
 const CHANGES_CHANCE = 0.25;
 const ONE_SERVER_CHANCE = 0.2;
 const SPREAD_CHANCE = 0.3;
+/** The share of the seeds with five nodes. */
+const GATHERING_CHANCE = 0.6;
 
 export function hasLinkedCentres(seed: number): boolean {
   return new Prng(seed).split('shape').chance(0.2);
@@ -76,8 +78,9 @@ export function drawCombination(seed: number): Partial<Swarm> {
   if (new Prng(seed).split('vectors').chance(VECTORS_CHANCE)) drawn.push('vectors');
   if (new Prng(seed).split('changes').chance(CHANGES_CHANCE)) drawn.push('changes');
   if (new Prng(seed).split('one server').chance(ONE_SERVER_CHANCE)) drawn.push('one-server');
-  // These two episodes need transactions to judge. Without a majority nothing is evicted, so a minority could not write.
-  const needsAccounts = episodes.includes('shrink') || episodes.includes('backup');
+  const gathers = nodesOfCombination(seed) === 5 && new Prng(seed).split('gathering').chance(GATHERING_CHANCE);
+  // Gathering and these two episodes need transactions. Without a majority nothing is evicted, so a minority could not write.
+  const needsAccounts = gathers || episodes.includes('shrink') || episodes.includes('backup');
   const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(
     (name) => name !== 'cache' || !episodes.includes('minority'),
   );
@@ -106,7 +109,7 @@ export function drawCombination(seed: number): Partial<Swarm> {
     missChance: random.pick([0, 0, 0.02, 0.3]),
     blobValueBytes: new Prng(seed).split('blob files').pick([undefined, undefined, undefined, 16, 100]),
     ingests: new Prng(seed).split('ingestion').chance(0.75),
-    gathers: new Prng(seed).split('gathering').chance(0.6),
+    ...(gathers ? { gathers, tag: '' } : {}),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,

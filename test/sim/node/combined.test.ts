@@ -26,6 +26,7 @@ void test('workloads and faults in combination, seeds 1 to 10', async () => {
   ]);
   assert.match(stdout, /^10 seeds of 3 or 5 nodes from 1: 0 failed;.* [1-9]\d* with a journal open;/m);
   assert.match(stdout, / [1-9]\d* runs ingested;/);
+  assert.match(stdout, / [1-9]\d* gatherings;/);
   assert.match(stdout, / [1-9]\d* merges of segments;/);
 });
 

@@ -154,8 +154,11 @@ const FINAL_TRIES = 200;
 const FINAL_PAUSE_MS = 50;
 
 const USUAL_GATHERING = { ...gatherLimits };
-/** With these limits, groups change from window to window, and so slots move all through a run. */
+/** With these limits a few transactions are enough, and groups change from window to window. */
 const EAGER_GATHERING = { windowMs: 150, windows: 2, steadyWindows: 2, minPerSecond: 0, maxStrayShare: 1 };
+
+/** The rebalancer gathers nothing before its first plan. */
+const FIRST_PLAN_MS = 3_300;
 
 const SHOWN_NOTES = 120;
 const FNV_START = 0x811c9dc5;
@@ -325,6 +328,7 @@ class Scene extends SimCluster {
     }
     await this.until(() => first.every(({ node }) => node !== undefined), FORMING_MS, 'the nodes do not start');
     if (swarm.failures !== undefined) await this.loop.advance(WARM_UP_MS);
+    if (swarm.gathers === true) await this.loop.advance(FIRST_PLAN_MS);
     for (const company of this.companies) await this.loop.settle(company.prepare(this.auditor));
   }
 
