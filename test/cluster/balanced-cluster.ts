@@ -1,5 +1,6 @@
 /** Topology documents in which nothing is left to move, for tests of pure functions. */
 
+import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../src/cluster/cluster-id.ts';
 import { applyChanges, foundTopology, type Move, planMoves, type Topology } from '../../src/cluster/topology.ts';
 import { times } from '../bench/patterns/pattern.ts';
 
@@ -28,7 +29,7 @@ export function balancedCluster({ machines, shards = 1, racks = 1, weights, cent
     };
   });
   if (founder === undefined) throw new Error('a cluster has a member');
-  let topology = applyChanges(foundTopology('0'.repeat(32), founder, 3), [
+  let topology = applyChanges(foundTopology(newClusterId(new Uint8Array(CLUSTER_ID_RANDOM_BYTES)), founder, 3), [
     { kind: 'add-feature', feature: 'machines' },
     ...others.map((member) => ({ kind: 'add-member', member }) as const),
   ]);

@@ -1,6 +1,6 @@
 /** Sends each window's samples to the rebalancer, and carries out the effects of gather-core.ts there. */
 
-import { allSupport } from '../../cluster/cluster-view.ts';
+import { allReachableSupport } from '../../cluster/cluster-view.ts';
 import { priority } from '../../cluster/frame.ts';
 import { sameMembers } from '../../cluster/replicas.ts';
 import { notice } from '../../cluster/rpc.ts';
@@ -93,12 +93,12 @@ export class Gatherer {
     }
   }
 
-  /** Without wide leases, gathering would gain nothing. */
-  private isOn(_topology: Topology): boolean {
+  private isOn({ scatter }: Topology): boolean {
     const { config, keeper } = this.options.kernel;
-    return (
-      allSupport(keeper, 'gathering') && config.get('cluster-gathering') && config.get('cluster-journals') === 'all'
-    );
+    // An upgrade moves no data, so such a cluster gathers only once an operator has given it a scatter width.
+    if (scatter.width === 0 || !config.get('cluster-gathering')) return false;
+    // Without wide leases, gathering would gain nothing.
+    return config.get('cluster-journals') === 'all' && allReachableSupport(keeper, 'gathering');
   }
 
   /** The rebalancer finds the moves in the document, and runs them like its own. */

@@ -173,6 +173,20 @@ scenario('nothing is gathered while it is turned off or rebalancing is paused', 
   await queues.finish();
 });
 
+scenario('a cluster without a scatter width, as after an upgrade, gathers nothing until it has one', async (seed) => {
+  const queues = await Queues.open(seed);
+  const { stage } = queues;
+  assert.equal(await stage.ask(1, 'KV.REBALANCE', 'APPLY', 'SCATTER-WIDTH', '0'), '+OK');
+  await stage.until(() => queues.topology.scatter.width === 0 && !queues.topology.steering.earlier, 'it rests', 20);
+  const { epoch } = queues.topology;
+  queues.start('mail', (worker) => worker);
+  await stage.loop.advance(2_500);
+  assert.equal(queues.topology.epoch, epoch);
+  assert.equal(await stage.ask(1, 'KV.REBALANCE', 'APPLY', 'SCATTER-WIDTH', '4'), '+OK');
+  await queues.gathered('mail');
+  await queues.finish();
+});
+
 scenario('its moves keep to the limit, and an operator can cancel them', async (seed) => {
   const queues = await Queues.open(seed);
   const { stage } = queues;
