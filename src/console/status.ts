@@ -29,7 +29,6 @@ const NODE_COMMANDS = [
   ['CLUSTER', 'INFO'],
   ['SLOWLOG', 'GET', String(SLOW.count), 'BLOCKING'],
   ['KV.HOTKEYS'],
-  ['KV.UNTAGGED'],
 ];
 
 export interface StatusSource {
@@ -70,9 +69,11 @@ async function askNode(
   member: Member | undefined,
   at: Pick<Batch, 'member'>,
 ): Promise<{ facts: NodeFacts; latency: Value }> {
-  const [info, latency = null, clusterInfo, slow, hot, untagged] = await source
-    .run({ ...at, commands: [infoCommand(member), ...NODE_COMMANDS] })
-    .catch((error: unknown) => [{ error: messageOf(error) }]);
+  const run = (commands: Batch['commands']): Promise<readonly Value[]> =>
+    source.run({ ...at, commands }).catch((error: unknown) => [{ error: messageOf(error) }]);
+  const [info, latency = null, clusterInfo, slow, hot] = await run([infoCommand(member), ...NODE_COMMANDS]);
+  // A member with an earlier release refuses a whole batch for a command that it does not know.
+  const [untagged] = member === undefined || isFailure(info) ? [] : await run([['KV.UNTAGGED']]);
   const isGone = member !== undefined && !isThere({ member });
   const refusal = isFailure(info) ? info.error : undefined;
   const facts: NodeFacts = {

@@ -198,7 +198,8 @@ export class TransactionRunner {
           : this.forward(forwardTo, locking, request));
         if (done !== LEASED) {
           // A script may have written keys that it has not declared.
-          if (this.isDemand(request)) runs.relay.together.provider?.note([...write.rows, ...done.written.keys()]);
+          if (this.isDemand(request))
+            runs.relay.together.provider?.note([...new Set([...write.rows, ...done.written.keys()])]);
           return noted(request.client, done);
         }
       } else {
