@@ -37,6 +37,7 @@ import { growthBy, roundedUp, type ScriptQuery, type WrittenKey } from '../comma
 import type { Sliced } from '../commands/sliced.ts';
 import { usage } from '../commands/syntax-words.ts';
 import { slotStatsRow } from './slot-stats.ts';
+import { survivalFields } from './survival-fields.ts';
 import { compareBytes } from '../util/bytes.ts';
 
 const STALE: readonly CommandFlag[] = ['stale'];
@@ -133,7 +134,10 @@ function nodes(_view: View, _args: Args, context: ServerContext): Reply {
 
 function info(_view: View, _args: Args, context: ServerContext): Reply {
   const here = shared(context);
-  const fields = here === undefined ? aloneFields(context) : sharedInfo(here.cluster, here.topology);
+  const fields =
+    here === undefined
+      ? aloneFields(context)
+      : [...sharedInfo(here.cluster, here.topology), ...survivalFields(here.cluster, here.topology)];
   return new VerbatimReply('txt', fields.map(([name, value]) => `${name}:${value}\r\n`).join(''));
 }
 

@@ -80,6 +80,8 @@ export interface Status {
   /** The fields of CLUSTER INFO. There are none on a standalone server. */
   readonly cluster: Fields;
   readonly nodes: readonly NodeStatus[];
+  /** Which failures the cluster survives, in the words of `kvorum status`. */
+  readonly survival: readonly string[];
   /** What `kvorum status` would report. */
   readonly findings: readonly { readonly isProblem: boolean; readonly what: string; readonly remedy: string }[];
 }

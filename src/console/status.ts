@@ -17,6 +17,7 @@ import {
   slowCommandsIn,
   untaggedIn,
 } from '../tools/status/node-facts.ts';
+import { survivalLines } from '../tools/status/survival.ts';
 import type { Batch, Status, Value } from './api.ts';
 import { isFailure } from './console-session.ts';
 import { httpStatus, Refusal } from './refusal.ts';
@@ -60,6 +61,7 @@ export async function collectStatus(source: StatusSource): Promise<Status> {
       latency,
       failure,
     })),
+    survival: survivalLines({ cluster, nodes }),
     findings: findingsOf({ cluster, nodes }, source.nowMs).map((each) => ({ ...each, what: oneLine(each.what) })),
   };
 }

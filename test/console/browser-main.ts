@@ -114,6 +114,7 @@ async function findsDeadNode(visitor: Visitor): Promise<void> {
     .waitFor();
   // The second node has no console, so its figures have come over the bus.
   await rowOf(1).getByText('MiB').first().waitFor();
+  await visitor.region('Failures').getByText('is at risk from the failure of one further machine').waitFor();
   await visitor.look('overview');
   await visitor.visit('Ring');
   await visitor.type(visitor.page, 'Key', 'foo');

@@ -35,6 +35,7 @@ export function Overview(): VNode {
               <Table columns={NODE_COLUMNS} rows={cluster.nodes} />
             </Card>
           </div>
+          <Failures cluster={cluster} />
           <Charts cluster={cluster} />
         </>
       )}
@@ -79,6 +80,17 @@ function Findings({ cluster: { findings } }: { cluster: Cluster }): VNode | null
         </li>
       ))}
     </ul>
+  );
+}
+
+function Failures({ cluster: { survival } }: { cluster: Cluster }): VNode | null {
+  if (survival.length === 0) return null;
+  return (
+    <Card title="Failures">
+      {survival.map((line) => (
+        <p key={line}>The cluster {line}.</p>
+      ))}
+    </Card>
   );
 }
 

@@ -23,8 +23,8 @@ import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
 const statusHelp = `kvorum status [[--server] HOST:PORT] [--json] [--watch [SECONDS]] [options]
-    Discovers the cluster through one node (default: ${DEFAULT_SERVER}) and asks every node for its state. Prints one line
-    per node, then each problem and what to do about it.
+    Discovers the cluster through one node (default: ${DEFAULT_SERVER}) and asks every node for its state. Prints which
+    failures the cluster survives, one line per node, then each problem and what to do about it.
 
 --json          prints JSON instead: {"cluster": …, "nodes": […], "findings": […]}
 --watch         refreshes every 2 seconds, or every SECONDS, until Ctrl-C

@@ -21,6 +21,7 @@ import {
   plannedCopiesIn,
   isLoading,
 } from './node-facts.ts';
+import { survivalLines } from './survival.ts';
 
 const COLUMNS = [
   'node',
@@ -41,7 +42,7 @@ const UNKNOWN = '-';
 
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const rows = machinesIn(facts.nodes).map((shards) => rowOf(shards, facts.nodes));
-  const lines = [headline(facts), '', ...table([COLUMNS, ...rows])];
+  const lines = [headline(facts), ...survivalLines(facts), '', ...table([COLUMNS, ...rows])];
   const links = linksOf(facts).map(linkLine);
   if (links.length > 0) pushAll(lines, ['', ...links]);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
