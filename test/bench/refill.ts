@@ -1,13 +1,13 @@
 /**
- * How fast new replicas are filled. One node is loaded and grows to three. Then a node is killed and replaced by an empty one,
- * first without a limit and then with one. A client of each old node reads and writes meanwhile, and checks the values.
+ * How fast new replicas are filled. One node is loaded and grows to three, or to `--nodes`. Then a node is killed and replaced by
+ * an empty one, first without a limit and then with one. A client of two old nodes reads and writes meanwhile, and checks the values.
  */
 
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { ClusterProcess, startCluster } from '../support/cluster-process.ts';
-import { commandLine } from '../support/command-line.ts';
+import { commandLine, refuse } from '../support/command-line.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, type RespValue } from '../support/resp-decoder.ts';
 import { type ServerProcess } from '../support/server-process.ts';
@@ -19,12 +19,16 @@ const HELP = `npm run bench -- refill [options]
   --bytes N        size of a value (default 1000)
   --fields N       store the values in hashes with this many fields (default 0: in strings)
   --limit N        the limit of the row "limited", in MB a second (default 25)
-  --only LIST      of grow,refill,limited (default all); the cluster grows in any case
+  --nodes N        the size to which the cluster grows, at least 3 (default 3)
+  --only LIST      of grow,refill,join,remove,limited (default grow,refill,limited); the cluster grows in any case.
+                   join adds one more node, and remove restores the copies of a killed node on the others
+  --main MAIN      measures this build of Kvorum, for example a release
   --budget SIZE    the memory-budget of every node, such as 256mb (default: that of the server)
   --ingest SIZE    the ingest-min-size of every node; with 0, all rows go through the WAL
 `;
 
 const MB = 1e6;
+const REPLICAS = 3;
 const KEY_BYTES = 16;
 const LOAD_BATCH_BYTES = 256 * 1024;
 const LOAD_CONNECTIONS = 4;
@@ -173,7 +177,7 @@ async function measure(
   const cpuMs = (nodes: readonly ServerProcess[]): number => nodes.reduce((sum, { pid }) => sum + cpuUs(pid), 0) / 1000;
   await untilCompacted(old);
   await until('the moves are planned', async () => (await statusOf(via, 'state')) === 'paused');
-  const stopClients = startClients(old, data);
+  const stopClients = startClients(old.slice(0, 2), data);
   const [addedBefore, oldBefore, beganMs] = [cpuMs(added), cpuMs(old), performance.now()];
   await steer(via, 'KV.REBALANCE', 'RESUME');
   await until('the cluster is balanced', async () => (await statusOf(via, 'state')) === 'idle');
@@ -183,12 +187,13 @@ async function measure(
   let ingested = 0;
   for (const node of added) {
     ingested += (await infoOf(node, 'ingested_bytes:')) / MB;
-    const keys = await infoOf(node, 'db0:keys=');
+    const isWhole = old.length + added.length <= REPLICAS;
+    const keys = isWhole ? await infoOf(node, 'db0:keys=') : Number(await ask(node, 'DBSIZE'));
     if (keys !== data.keys) throw new Error(`a new node has ${keys} of ${data.keys} keys`);
   }
   await untilCompacted(added);
   const cpu = `${fixed((cpuMs(added) - addedBefore) / moved, 1)} / ${fixed((cpuMs(old) - oldBefore) / moved, 1)}`;
-  const peak = Math.max(...added.map(({ pid }) => takePeakResidentBytes(pid))) / MB;
+  const peak = Math.max(...added.map(({ pid }) => takePeakResidentBytes(pid)), 0) / MB;
   return [whole(moved), fixed(seconds, 1), fixed(moved / seconds, 1), whole(ingested), cpu, whole(peak), ...clients];
 }
 
@@ -202,17 +207,22 @@ async function join(cluster: ClusterProcess, flags: readonly string[]): Promise<
   return node;
 }
 
-/** Takes the steps of `kvorum cluster replace` for the last node, after killing it. */
-async function replace(cluster: ClusterProcess, flags: readonly string[], data: Dataset): Promise<string[]> {
+/** Takes the steps of `kvorum cluster replace` for the last node, after killing it. Without `flags` it is only removed. */
+async function replace(
+  cluster: ClusterProcess,
+  flags: readonly string[] | undefined,
+  data: Dataset,
+): Promise<string[]> {
   const via = cluster.node(0);
   const lost = cluster.nodes.pop() as ServerProcess;
   const id = String(await ask(lost, 'CLUSTER', 'MYID'));
   await steer(via, 'KV.REBALANCE', 'PAUSE');
   await lost.kill();
   await lost.stop();
-  const added = await join(cluster, flags);
+  const old = [...cluster.nodes];
+  const added = flags === undefined ? [] : [await join(cluster, flags)];
   await steer(via, 'KV.REBALANCE', 'APPLY', 'WEIGHT', id, '0');
-  const cells = await measure(cluster.nodes.slice(0, 2), [added], data);
+  const cells = await measure(old, added, data);
   await steer(via, 'CLUSTER', 'FORGET', id);
   return cells;
 }
@@ -227,29 +237,44 @@ export async function run(words: readonly string[]): Promise<void> {
         bytes: { type: 'string', default: '1000' },
         fields: { type: 'string', default: '0' },
         limit: { type: 'string', default: '25' },
+        nodes: { type: 'string', default: '3' },
+        main: { type: 'string' },
         only: { type: 'string', default: 'grow,refill,limited' },
         budget: { type: 'string' },
         ingest: { type: 'string' },
       },
     },
-    ['megabytes', 'bytes', 'fields', 'limit'],
+    ['megabytes', 'bytes', 'fields', 'limit', 'nodes'],
   );
+  const nodes = Number(values.nodes);
+  if (nodes < REPLICAS) refuse(`--nodes is at least ${REPLICAS}`);
   const data = new Dataset(Number(values.megabytes), Number(values.bytes), Number(values.fields));
   const wanted = values.only.split(',');
+  if (wanted.includes('remove') && nodes + Number(wanted.includes('join')) === REPLICAS)
+    refuse(`remove needs more than ${REPLICAS} nodes`);
   const flags = values.budget === undefined ? [] : ['--memory-budget', values.budget];
   if (values.ingest !== undefined) flags.push('--ingest-min-size', values.ingest);
   console.log(
     `${await machine()}\n${whole(data.values)} values of ${data.valueBytes} bytes in ${whole(data.keys)} keys\n`,
   );
-  const cluster = await startCluster({ nodes: 1, each: (i) => (i === 0 ? { flags } : {}) });
+  const cluster = await startCluster({ nodes: 1, main: values.main, each: (i) => (i === 0 ? { flags } : {}) });
   const rows: string[][] = [];
   try {
     const first = cluster.node(0);
     await load(first, data);
     await steer(first, 'KV.REBALANCE', 'PAUSE');
-    const grown = await measure([first], [await join(cluster, flags), await join(cluster, flags)], data);
-    if (wanted.includes('grow')) rows.push(['from one node to three', ...grown]);
+    while (cluster.nodes.length < nodes) await join(cluster, flags);
+    const grown = await measure([first], cluster.nodes.slice(1), data);
+    if (wanted.includes('grow')) rows.push([`from one node to ${nodes}`, ...grown]);
     if (wanted.includes('refill')) rows.push(['refill', ...(await replace(cluster, flags, data))]);
+    if (wanted.includes('join')) {
+      await steer(first, 'KV.REBALANCE', 'PAUSE');
+      const old = [...cluster.nodes];
+      rows.push(['one more node', ...(await measure(old, [await join(cluster, flags)], data))]);
+    }
+    if (wanted.includes('remove')) {
+      rows.push(['a killed node is removed', ...(await replace(cluster, undefined, data))]);
+    }
     if (wanted.includes('limited')) {
       await steer(first, 'KV.REBALANCE', 'LIMIT', String(Number(values.limit) * MB));
       rows.push([`refill at ${values.limit} MB/s`, ...(await replace(cluster, flags, data))]);

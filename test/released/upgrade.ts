@@ -53,7 +53,7 @@ async function increment(port: number, keys: readonly string[]): Promise<Answer>
   }
 }
 
-class Counter {
+export class Counter {
   done = 0;
   unsure = 0;
   refused = 0;
@@ -95,17 +95,17 @@ class Counter {
   }
 }
 
-async function hasAllRows(port: number): Promise<boolean> {
+async function hasAllRows(port: number, size: number): Promise<boolean> {
   const client = await RawClient.connect({ port });
   const info = String(await client.call('INFO', 'everything'));
   await client.close();
-  return info.includes('\r\nrows_to_copy:0\r\n') && (await isSettled({ port }, NODES));
+  return info.includes('\r\nrows_to_copy:0\r\n') && (await isSettled({ port }, size));
 }
 
-function calm(node: ServerProcess): Promise<void> {
+export function calm(node: ServerProcess, size = NODES): Promise<void> {
   return until(
     () => `the node has all its rows:\n${node.output}`,
-    () => hasAllRows(node.port),
+    () => hasAllRows(node.port, size),
     CALM_TIMEOUT_MS,
   );
 }

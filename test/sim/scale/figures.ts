@@ -1,9 +1,10 @@
 /** The measurements on a large simulated cluster. */
 
 import { sleep } from '../../../src/env/env.ts';
+import { groupBy } from '../../../src/util/arrays.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { LargeCluster } from './large-cluster.ts';
-import { totalOf, type Traffic, trafficDuring } from './traffic.ts';
+import { framesDuring, totalOf, type Traffic, trafficDuring } from './traffic.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 
 export interface IdleFigures {
@@ -58,4 +59,39 @@ export async function loadTraffic(cluster: WholeCluster, load: Load): Promise<Tr
   };
   const traffic = await trafficDuring(() => loop.settle(Promise.all(machines.map((_, index) => runClient(index)))));
   return new Map([...traffic].filter(([kind]) => kind !== 'heartbeat'));
+}
+
+export interface SteadyLoad {
+  /** The commands a second for each member. Half of them are SET, and half GET. */
+  readonly rate: number;
+  readonly ms: number;
+}
+
+/** A cluster client sends each master the commands that have gathered in this time. */
+const SEND_EVERY_MS = 1;
+
+/** Returns the frames between nodes, heartbeats included, for each command of a cluster client that sends at a fixed rate. */
+export async function framesPerCommand(cluster: WholeCluster, { rate, ms }: SteadyLoad): Promise<number> {
+  const { loop, machines, random } = cluster;
+  const sessions = await loop.settle(Promise.all(machines.map((_, index) => cluster.connect(index))));
+  const perSend = Math.round((rate * machines.length * SEND_EVERY_MS) / 1_000);
+  const run = async (forMs: number): Promise<void> => {
+    const replies: Promise<string>[] = [];
+    for (let at = 0; at < forMs; at += SEND_EVERY_MS) {
+      const commands = Array.from({ length: perSend }, () => {
+        const key = `key:${random.below(2 ** 30)}`;
+        return random.chance(0.5) ? ['SET', key, 'value'] : ['GET', key];
+      });
+      for (const [master, own] of groupBy(commands, ([, key = '']) => cluster.replicasOf(key)[0] ?? 0))
+        replies.push(must(sessions[master], 'a session').askAll(own));
+      await loop.advance(SEND_EVERY_MS);
+    }
+    await loop.settle(Promise.all(replies));
+  };
+  // The first commands open connections.
+  await run(ms / 2);
+  const frames = await framesDuring(() => run(ms));
+  const failure = sessions.flatMap(({ replies }) => replies).find((reply) => reply.startsWith('-'));
+  if (failure !== undefined) throw new Error(`a command has failed: ${failure}`);
+  return frames / ((perSend * ms) / SEND_EVERY_MS);
 }

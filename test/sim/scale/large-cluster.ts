@@ -4,6 +4,7 @@
  */
 
 import type { Bus } from '../../../src/cluster/bus.ts';
+import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../../src/cluster/cluster-id.ts';
 import type { Membership } from '../../../src/cluster/membership.ts';
 import { applyChanges, foundTopology, planMoves, planVoters, type Topology } from '../../../src/cluster/topology.ts';
 import type { TopologyKeeper } from '../../../src/repl/topology/topology-keeper.ts';
@@ -28,14 +29,18 @@ export function hostOf(index: number): string {
   return `10.0.${Math.floor(index / 250)}.${(index % 250) + 1}`;
 }
 
-/** Returns the topology of a balanced cluster with three replicas. Member number i + 1 runs on `hostOf(i)`. */
-export function plannedTopology(identities: readonly string[]): Topology {
+/**
+ * Returns the topology of a balanced cluster with three replicas. Member number i + 1 runs on `hostOf(i)`. With `isScattered`
+ * it has the placement of a cluster that release 0.5 has founded.
+ */
+export function plannedTopology(identities: readonly string[], isScattered = false): Topology {
   const [founder, ...others] = identities.map((identity, index) => {
     return { identity, host: hostOf(index), port: CLIENT_PORT, busPort: BUS_PORT, weight: 1, rack: '', dataCentre: '' };
   });
   if (founder === undefined) throw new Error('a cluster needs a member');
   const joins = others.map((member) => ({ kind: 'add-member', member }) as const);
-  let topology = applyChanges(foundTopology('5c'.repeat(16), founder, 3), joins);
+  const clusterId = isScattered ? '5c'.repeat(16) : newClusterId(new Uint8Array(CLUSTER_ID_RANDOM_BYTES));
+  let topology = applyChanges(foundTopology(clusterId, founder, 3), joins);
   for (let moves = planMoves(topology); moves.length > 0; moves = planMoves(topology)) {
     topology = applyChanges(topology, [{ kind: 'start-moves', moves }]);
     const slots = topology.slots.flatMap(({ replicas }, slot) => (replicas.incoming.length > 0 ? [slot] : []));

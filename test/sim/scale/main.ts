@@ -5,7 +5,7 @@ import { decodeTopology, encodeTopology } from '../../../src/cluster/topology-co
 import { must } from '../../../src/util/assert.ts';
 import { commandLine, refuse } from '../../support/command-line.ts';
 import { Prng } from '../prng.ts';
-import { idleFigures, loadTraffic } from './figures.ts';
+import { framesPerCommand, idleFigures, loadTraffic } from './figures.ts';
 import { type LargeCluster, plannedTopology } from './large-cluster.ts';
 import { MemberCluster } from './member-cluster.ts';
 import { totalOf, trafficText } from './traffic.ts';
@@ -15,6 +15,8 @@ const HELP = `npm run suite -- sim:scale [options]
   --whole N,N,...      sizes of the clusters of whole nodes (default 10,100)
   --members N,N,...    sizes of the clusters that have only the bus, gossip and the topology (default 10,100,1000)
   --placement N,N,...  sizes for which placement and the topology document are timed (default 10,100,1000)
+  --frames N,N,...     sizes of the clusters whose frames for a command are counted, with both placements (default 3,12,48)
+  --rate N             the commands a second for each member meanwhile (default 5000)
   --seconds S          how long an idle cluster is watched, in simulated time (default 10)
   --failures N         how many nodes lose power at once (default 1)
   --seed S             (default 1)
@@ -28,18 +30,23 @@ const { values } = commandLine(
       whole: { type: 'string' },
       members: { type: 'string' },
       placement: { type: 'string' },
+      frames: { type: 'string' },
+      rate: { type: 'string', default: '5000' },
       seconds: { type: 'string', default: '10' },
       failures: { type: 'string', default: '1' },
       seed: { type: 'string', default: '1' },
     },
   },
-  ['seconds', 'failures', 'seed'],
+  ['rate', 'seconds', 'failures', 'seed'],
 );
 const seed = Number(values.seed);
 const seconds = Number(values.seconds);
 
 /** The target for idle messages, relative to the first size of a list. */
 const MAX_IDLE_GROWTH = 3;
+/** The same for the frames of a command. */
+const MAX_FRAME_GROWTH = 1.5;
+const FRAMES_MS = 100;
 const MAX_FAILURE_MS = 10_000;
 
 /**
@@ -64,10 +71,12 @@ const OPERATIONS_PER_NODE = 30;
 
 const firstIdleMessages = new Map<string, number>();
 
-function sizesOf(given: string | undefined, byDefault: readonly number[]): readonly number[] {
-  if (given === undefined) return (values.whole ?? values.members ?? values.placement) === undefined ? byDefault : [];
+function sizesOf(given: string | undefined, byDefault: readonly number[], least = 4): readonly number[] {
+  if (given === undefined)
+    return (values.whole ?? values.members ?? values.placement ?? values.frames) === undefined ? byDefault : [];
   const sizes = given.split(',').map(Number);
-  if (!sizes.every((size) => Number.isInteger(size) && size >= 4 && size <= 1_020)) refuse('sizes are 4 to 1020');
+  if (!sizes.every((size) => Number.isInteger(size) && size >= least && size <= 1_020))
+    refuse(`sizes are ${least} to 1020`);
   return sizes;
 }
 
@@ -123,6 +132,27 @@ async function showMembers(nodes: number): Promise<void> {
   console.log(`  a new topology reaches every node after ${((await cluster.spreadEpoch()) / 1_000).toFixed(1)} s`);
 }
 
+async function showFrames(sizes: readonly number[]): Promise<void> {
+  const rate = Number(values.rate);
+  const measure = async (nodes: number, isScattered: boolean): Promise<number> => {
+    const cluster = await WholeCluster.open({ nodes, seed, isScattered });
+    await cluster.loop.advance(SETTLE_MS);
+    const frames = await framesPerCommand(cluster, { rate, ms: FRAMES_MS });
+    for (const error of cluster.violations) miss(error);
+    return frames;
+  };
+  let first: number | undefined;
+  for (const nodes of sizes) {
+    const [narrow, scattered] = [await measure(nodes, false), await measure(nodes, true)];
+    first ??= narrow;
+    console.log(
+      `${nodes} whole nodes at ${rate} commands/s each: ${narrow.toFixed(2)} frames for a command, ` +
+        `and ${scattered.toFixed(2)} with the placement of release 0.5`,
+    );
+    if (narrow > MAX_FRAME_GROWTH * first) miss(`the frames grew ${(narrow / first).toFixed(2)} times`);
+  }
+}
+
 function timed<T>(run: () => T): readonly [result: T, text: string] {
   const before = process.cpuUsage();
   const result = run();
@@ -150,4 +180,5 @@ function showPlacement(nodes: number): void {
 
 for (const nodes of sizesOf(values.placement, [10, 100, 1_000])) showPlacement(nodes);
 for (const nodes of sizesOf(values.whole, [10, 100])) await showWhole(nodes);
+await showFrames(sizesOf(values.frames, [3, 12, 48], 3));
 for (const nodes of sizesOf(values.members, [10, 100, 1_000])) await showMembers(nodes);

@@ -38,6 +38,23 @@ export async function trafficDuring(run: () => Promise<unknown>): Promise<Traffi
   return traffic;
 }
 
+/** Returns how many frames were written while `run` ran. A frame has the messages of one tick for one peer. */
+export async function framesDuring(run: () => Promise<unknown>): Promise<number> {
+  let frames = 0;
+  const { prototype } = FrameWriter;
+  const closeFrame = Reflect.get(prototype, 'closeFrame');
+  prototype.closeFrame = function (this: FrameWriter, quietMs): Uint8Array {
+    frames++;
+    return closeFrame.call(this, quietMs);
+  };
+  try {
+    await run();
+  } finally {
+    prototype.closeFrame = closeFrame;
+  }
+  return frames;
+}
+
 /** Throws if no message is counted under this name, since a limit on a renamed message would always hold. */
 export function countOf(traffic: Traffic, kind: string): number {
   const kinds = [...NAMES.values(), 'heartbeat', 'handshake', 'answer'];

@@ -14,11 +14,18 @@ export interface Session {
   readonly replies: ReplyText[];
   /** Sends a command, and resolves to the next thing that arrives. */
   ask(...words: string[]): Promise<ReplyText>;
+  /** Sends a pipeline, and resolves to its last reply. */
+  askAll(commands: readonly string[][]): Promise<ReplyText>;
 }
 
 export class WholeCluster extends LargeCluster {
   /** `flags` are further words for every node's command line. */
-  static async open(options: { nodes: number; seed: number; flags?: readonly string[] }): Promise<WholeCluster> {
+  static async open(options: {
+    nodes: number;
+    seed: number;
+    flags?: readonly string[];
+    isScattered?: boolean;
+  }): Promise<WholeCluster> {
     const { nodes, seed, flags = [] } = options;
     const cluster = new WholeCluster(seed);
     const { identities, loop, machines } = cluster;
@@ -32,7 +39,7 @@ export class WholeCluster extends LargeCluster {
     // Each node first founds a cluster of its own, which gives it an identity. Then its topology is replaced.
     await cluster.startAll();
     for (const index of machines.keys()) identities.push(cluster.nodeOf(index).server.nodeId);
-    const document = encodeTopology(plannedTopology(identities));
+    const document = encodeTopology(plannedTopology(identities, options.isScattered));
     await loop.settle(
       Promise.all(machines.map((_, i) => valuesOf(cluster.nodeOf(i)).setValue(TOPOLOGY_KNOWN, document))),
     );
@@ -72,12 +79,13 @@ export class WholeCluster extends LargeCluster {
     const replies: ReplyText[] = [];
     const waiting: ((reply: ReplyText) => void)[] = [];
     return new Promise((resolve) => {
-      const ask = (...words: string[]): Promise<ReplyText> => {
-        client.send([words]);
+      const askAll = (commands: readonly string[][]): Promise<ReplyText> => {
+        client.send(commands);
+        for (let i = 1; i < commands.length; i++) waiting.push(() => {});
         return new Promise((answered) => waiting.push(answered));
       };
       const client = this.connectTo(hostOf(index), {
-        onOpen: () => resolve({ replies, ask }),
+        onOpen: () => resolve({ replies, askAll, ask: (...words) => askAll([words]) }),
         onReply: (reply) => {
           replies.push(reply);
           waiting.shift()?.(reply);
