@@ -9,6 +9,7 @@ import type { Answer } from '../../src/tools/ask-server.ts';
 import { fieldIn } from '../../src/tools/cluster/rebalance-text.ts';
 import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
+import { RespSimple } from '../support/resp-decoder.ts';
 import { KVORUM_MAIN, type ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { optionsFor, releasedMain } from './release.ts';
@@ -22,7 +23,8 @@ const valueOf = (key: string): string => key.repeat(20);
 
 async function ask(node: ServerProcess, command: string): Promise<unknown> {
   const client = await RawClient.connect(node);
-  return await client.call(...command.split(' ')).finally(() => client.close());
+  const reply = await client.call(...command.split(' ')).finally(() => client.close());
+  return reply instanceof RespSimple ? reply.text : reply;
 }
 
 async function kvorum(node: ServerProcess, words: string): Promise<string> {
@@ -86,7 +88,7 @@ async function convert(cluster: ClusterProcess, own: ServerProcess): Promise<voi
   await assert.rejects(kvorum(own, 'cluster set --scatter-width 4'), /preserve-downgrade is set/);
   assert.equal(await ask(cluster.node(0), 'CONFIG SET preserve-downgrade no'), 'OK');
 
-  await kvorum(own, 'cluster set --scatter-width 4 --rate 10kb --no-wait');
+  await kvorum(own, 'cluster set --scatter-width 4 --rate 2kb --no-wait');
   await untilSomeHaveMoved(own);
   assert.equal(await ask(own, 'KV.REBALANCE PAUSE'), 'OK');
   await untilState(own, 'paused');
