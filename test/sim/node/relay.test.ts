@@ -5,6 +5,7 @@ import { mock } from 'node:test';
 import { sameMembers } from '../../../src/cluster/replicas.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
+import { candidatesFor } from '../../../src/repl/lease/lease-spread.ts';
 import { FIRST_HOMES } from '../../../src/repl/replica/wide-homes.ts';
 import { must } from '../../../src/util/assert.ts';
 import { runnerModule } from '../../../src/wiring/runner.ts';
@@ -158,7 +159,14 @@ scenario(
       inside.find((key) => slotOfKey(key) !== slotOfKey(a)),
       'a key in another slot',
     );
-    const [holder, voter, absent] = stage.replicasOf(a) as [number, number, number];
+    const { topology, self } = partsAt(stage, 0).keeper;
+    const [preferred] = candidatesFor(
+      must(topology, 'a member'),
+      partsAt(stage, 0).keeper.replicas(span.home).current,
+      self,
+    );
+    const isHolder = (node: number): number => Number(partsAt(stage, node).keeper.self === preferred);
+    const [holder = 0, voter = 0, absent = 0] = stage.replicasOf(a).sort((x, y) => isHolder(y) - isHolder(x));
     const outsider = must(
       [0, 1, 2, 3, 4].find((node) => !stage.replicasOf(a).includes(node)),
       'a member that is no replica',
