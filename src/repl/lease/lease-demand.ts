@@ -112,6 +112,11 @@ export class LeaseDemand {
     return candidates[Math.floor(demand.attempts / ATTEMPTS_PER_CANDIDATE) % candidates.length];
   }
 
+  /** Records that some member has had the lease, so that the next attempt begins with the first candidate again. */
+  noteHeld(span: SpanKey, nowMs: number): void {
+    this.demandOf(span, nowMs).attemptMs = Number.NEGATIVE_INFINITY;
+  }
+
   private mayTry(demand: Demand, nowMs: number): boolean {
     if (nowMs < demand.backoffUntilMs) return false;
     // Start the backoff now, so that the next attempt to acquire the lease has to wait if this attempt fails.

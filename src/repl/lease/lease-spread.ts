@@ -21,7 +21,7 @@ export function candidatesFor(topology: Topology, replicas: readonly MemberId[],
   knownHolders.set(topology, holders);
   // A single lease cannot be spread, and is cheapest where its transactions arrive.
   const preferred = holders.size > 1 ? [must(holders.get(setNameOf(replicas)), 'each replica set has a holder')] : [];
-  const all = [...new Set([...preferred, self, ...replicas])].filter((id) => replicas.includes(id));
+  const all = [...new Set([...preferred, ...(replicas.includes(self) ? [self] : replicas)])];
   const centreOf = (id: MemberId): string | undefined => topology.members.find((each) => each.id === id)?.dataCentre;
   const near = all.filter((id) => centreOf(id) === centreOf(self));
   return near.length > 0 ? near : all;

@@ -102,6 +102,7 @@ export class Leases implements RowLeases, WorkLeases {
         // The transactions that a failed holder has counted go on, so the next one starts a lease here.
         const holder = this.follower.promptHolderOf(id);
         const span = wideSpan(home, slots);
+        this.demand.noteHeld(span, this.nowMs());
         if (holder === undefined && id.actor !== coordinator.actor) this.demand.noteEnded(span, this.nowMs());
         else if (holder !== undefined && !this.spans.isInForce(span)) this.heard.add(holder, span);
         for (const member of view.replicas(home).current) if (member !== view.self) deps.suspect(member, slots);
@@ -566,7 +567,9 @@ export class Leases implements RowLeases, WorkLeases {
       case kind.HELD:
       case kind.HELD_SLOT: {
         const span = message.kind === kind.HELD ? this.spans.at(slot) : spanOfSlot(slot);
-        if (span !== undefined) this.heard.add(version.actor, span);
+        if (span === undefined) break;
+        this.heard.add(version.actor, span);
+        if (span.isWide) this.demand.noteHeld(span, this.nowMs());
         break;
       }
       case kind.OFFER: {

@@ -39,13 +39,15 @@ test('all members ask the same replica first, and themselves next', () => {
   const replicas = topology.slots[0]?.replicas.current ?? [];
   const lists = topology.members.map(({ id }) => candidatesFor(topology, replicas, id));
   assert.equal(new Set(lists.map(([first]) => first)).size, 1);
-  for (const id of replicas) assert.ok(lists[id - 1]?.slice(0, 2).includes(id));
-  for (const list of lists) assert.deepEqual(list.toSorted(), replicas.toSorted());
+  for (const [i, list] of lists.entries()) {
+    if (replicas.includes(i + 1)) assert.equal(list.at(-1), i + 1);
+    else assert.deepEqual(new Set(list), new Set(replicas));
+  }
 });
 
 test('the only lease of a cluster starts where its transactions arrive', () => {
   const topology = balancedCluster({ machines: 3 });
-  for (const id of [1, 2, 3]) assert.equal(candidatesFor(topology, [1, 2, 3], id)[0], id);
+  for (const id of [1, 2, 3]) assert.deepEqual(candidatesFor(topology, [1, 2, 3], id), [id]);
 });
 
 test('a lease stays in the data centre of its transactions', () => {
@@ -54,10 +56,12 @@ test('a lease stays in the data centre of its transactions', () => {
     assert.ok(candidatesFor(topology, replicas.current, 4).every((id) => id > 2));
 });
 
-test('a member that does not take the lease is passed over, and is asked first again after a quiet time', () => {
+test('a member that does not take the lease is passed over, and is asked first again after a lease or a quiet time', () => {
   const demand = new LeaseDemand();
   const next = (nowMs: number): string | undefined =>
     demand.nextCandidate({ home: 0, isWide: true }, ['a', 'b'], nowMs);
   assert.equal(Array.from({ length: 8 }, (_, i) => next(100 * i)).join(''), 'aaaaabbb');
+  demand.noteHeld({ home: 0, isWide: true }, 750);
+  assert.equal(Array.from({ length: 6 }, (_, i) => next(800 + 100 * i)).join(''), 'aaaaab');
   assert.equal(next(10_000), 'a');
 });
