@@ -414,6 +414,7 @@ export class TransactionRunner {
     client.wholeAnswers = undefined;
     switch (outcome) {
       case 'committed':
+        this.noteUndeclared(rows, local.last.changed.keys());
         this.server.keyspace.changes += local.last.changed.size;
         this.server.notify.publish(local.last.notes);
         return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
@@ -428,6 +429,11 @@ export class TransactionRunner {
       default:
         return { reply: new ErrorReply(failureText(outcome)), written: NOTHING };
     }
+  }
+
+  private noteUndeclared(declared: MarkedRows, written: Iterable<RowName>): void {
+    const undeclared = [...written].filter((row) => !declared.has(row));
+    if (undeclared.length > 0) this.runs.relay.leases?.noteUndeclared([...declared.keys(), ...undeclared]);
   }
 }
 

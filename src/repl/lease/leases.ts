@@ -315,6 +315,16 @@ export class Leases implements RowLeases, WorkLeases {
     if (!this.isFinishing) this.noteDemand(new Set(Array.from(rows, slotOfRow)));
   }
 
+  noteUndeclared(rows: readonly RowName[]): void {
+    const slots = new Set(rows.map(slotOfRow));
+    if (slots.size > 1 && this.spans.of(slots) === undefined) this.noteCrossing(slots);
+  }
+
+  private noteCrossing(slots: ReadonlySet<number>): void {
+    const crossed = new Set(Array.from(slots, (each) => this.spans.around(each)));
+    for (const each of crossed) if (each !== undefined) this.demand.noteCrossing(each, this.nowMs());
+  }
+
   noteContention(slots: ReadonlySet<number>): void {
     // A pipeline across replica sets takes no locks, so it does not count against their leases as a transaction does.
     if (slots.size === 1 || this.spans.of(slots) !== undefined) this.noteDemand(slots);
@@ -338,8 +348,7 @@ export class Leases implements RowLeases, WorkLeases {
     if (slot === undefined || this.deps.replica.journals.isWide(slot)) return;
     const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
     if (span === undefined) {
-      const crossed = new Set(Array.from(slots, (each) => this.spans.around(each)));
-      for (const each of crossed) if (each !== undefined) this.demand.noteCrossing(each, this.nowMs());
+      this.noteCrossing(slots);
       return;
     }
     if (!span.isWide && this.keeps(slot)) return;

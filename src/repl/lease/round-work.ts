@@ -54,6 +54,8 @@ export interface WorkLeases {
   advertise(slot: number, to: NodeName): void;
   /** Counts a transaction that takes locks, and acquires a lease if such transactions are frequent. */
   noteTransaction(rows: Iterable<RowName>): void;
+  /** Reports all keys of a transaction that has written undeclared ones. A lease on only some of them would decline it. */
+  noteUndeclared(rows: readonly RowName[]): void;
   /** Reports that a busy key holds up a pipeline on these slots, which one lease could run in a single round. */
   noteContention(slots: ReadonlySet<number>): void;
   /** Reports that a blocking pop has been served at once without a lease, which takes a request for each of its keys. */
