@@ -28,6 +28,9 @@ export interface Step {
 /** Simulations make much short-lived garbage, and threads that collect it in parallel only take the other steps' time. */
 export const SIMULATION_FLAGS = ['--max-semi-space-size=64', '--single-threaded-gc'];
 
+/** A seed gives the same run under every version of Node.js, so simulations may use a faster one. */
+const SIMULATION_NODE = process.env['KVORUM_SIMULATION_NODE'] ?? process.execPath;
+
 const TEST_FOLDERS = ['test', 'redis-compat-tests'];
 
 /** The paths of all test files, without their extension. They come from the sources, as the compiler leaves old output. */
@@ -48,7 +51,7 @@ export function testStep(file: string, env: Readonly<Record<string, string>> = {
   return {
     name: file,
     lane: isSimulated ? 'simulated' : 'real',
-    command: [process.execPath, '--test-reporter=spec', ...flags, `dist/${file}.js`],
+    command: [isSimulated ? SIMULATION_NODE : process.execPath, '--test-reporter=spec', ...flags, `dist/${file}.js`],
     env,
   };
 }
@@ -56,11 +59,11 @@ export function testStep(file: string, env: Readonly<Record<string, string>> = {
 /** `line` is a compiled program's path without its extension, and its arguments. */
 export function programStep(lane: Lane, line: string, ...needs: readonly Program[]): Step {
   const [path, ...words] = line.split(' ');
-  const flags = lane === 'simulated' ? SIMULATION_FLAGS : [];
+  const [node, flags] = lane === 'simulated' ? [SIMULATION_NODE, SIMULATION_FLAGS] : [process.execPath, []];
   return {
     name: line,
     lane,
-    command: [process.execPath, '--test-reporter=spec', ...flags, `dist/${path}.js`, ...words],
+    command: [node, '--test-reporter=spec', ...flags, `dist/${path}.js`, ...words],
     needs,
   };
 }
