@@ -116,12 +116,14 @@ interface Word {
   readonly quoted: boolean;
 }
 
-/** Remaining times differ by the moments between the two servers: room for these unless the case says otherwise. */
+/** Times differ by the moments between the two servers: room for these unless the case says otherwise. */
 const TIME_TOLERANCE: Readonly<Record<string, number>> = {
   TTL: 1,
   EXPIRETIME: 1,
   PTTL: 1_500,
   PEXPIRETIME: 1_500,
+  // Redis counts the ticks of a clock with a period of one second, so it may answer 1 directly after a write.
+  'OBJECT IDLETIME': 1,
 };
 
 /** Splits a line into words with redis-cli's quoting. */
@@ -316,7 +318,8 @@ function parseStep(source: string, line: number): Step {
   const note = cut < 0 ? [] : words.slice(cut + 1).map((word) => word.bytes.toString());
   if (cut >= 0) words = words.slice(0, cut);
   const { comparison: noted, keepAs, replies, closes, apart, isOfNode } = parseNote(note);
-  const tolerance = TIME_TOLERANCE[words[0]?.bytes.toString().toUpperCase() ?? ''];
+  const [name = '', subcommand = ''] = words.slice(0, 2).map((word) => word.bytes.toString().toUpperCase());
+  const tolerance = TIME_TOLERANCE[name] ?? TIME_TOLERANCE[`${name} ${subcommand}`];
   const comparison: Comparison = noted ?? (tolerance === undefined ? { how: 'exact' } : { how: 'about', tolerance });
   return {
     kind,
