@@ -196,7 +196,7 @@ export class ClusterWaits implements SharedWaits {
       if (!isEmpty || rows.some((row, i) => this.watch.get(row) !== watched[i])) await this.firstPass(waiter, rows);
       // An idle worker's polls find nothing, and should start no lease.
       if (relayed === undefined && isConsumed(waiter.blocks) && !this.isWaiting(waiter))
-        this.rows.relay.leases?.notePop(rows);
+        this.rows.relay.leases?.starter.notePop(rows);
     } finally {
       this.starting.delete(waiter);
       this.rest(waiter);

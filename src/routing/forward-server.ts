@@ -241,7 +241,7 @@ export class ForwardServer implements ServedDeps {
     const deadlineMs = coordinator.nowMs() + request.leftMs;
     const run = new ForwardedChange(this, { request, calls, deadlineMs, tracked, answer });
     this.underway++;
-    if (coordinator.isWriting(row)) this.options.relay.leases?.noteCollision(slotOfRow(row));
+    if (coordinator.isWriting(row)) this.options.relay.leases?.starter.noteCollision(slotOfRow(row));
     // A forwarded write is never forwarded again. If another node holds the lease on the key, this node declines the
     // write, and the sender chooses another target.
     if (!this.isForFastPath(run) || !coordinator.changeDirectly(row, run, deadlineMs)) this.submit(run);

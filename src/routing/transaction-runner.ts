@@ -235,7 +235,7 @@ export class TransactionRunner {
     request: Omit<Request, 'client' | 'rows'>,
   ): TransactionRun['isLeased'] {
     const { runs } = this;
-    if (this.isDemand(request)) runs.relay.leases?.noteTransaction(write.rows);
+    if (this.isDemand(request)) runs.relay.leases?.starter.noteTransaction(write.rows);
     return () => leaseFor(write, runs.routeView) !== undefined && runs.coordinator.nowMs() < request.deadlineMs;
   }
 
@@ -433,7 +433,7 @@ export class TransactionRunner {
 
   private noteUndeclared(declared: MarkedRows, written: Iterable<RowName>): void {
     const undeclared = [...written].filter((row) => !declared.has(row));
-    if (undeclared.length > 0) this.runs.relay.leases?.noteUndeclared([...declared.keys(), ...undeclared]);
+    if (undeclared.length > 0) this.runs.relay.leases?.starter.noteUndeclared([...declared.keys(), ...undeclared]);
   }
 }
 

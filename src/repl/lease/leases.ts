@@ -1,7 +1,7 @@
 /**
- * All leases of this node. This class routes commands and register writes into the leases, starts a lease where
- * transactions or collisions are frequent, and handles the lease messages of other nodes. Each lease then runs by
- * itself (lease-core.ts, lease.ts). The protocol is described in docs/design/lease.md.
+ * All leases of this node. This class routes commands and register writes into the leases, acquires those that
+ * lease-starter.ts asks for, and handles the lease messages of other nodes. Each lease then runs by itself
+ * (lease-core.ts, lease.ts). The protocol is described in docs/design/lease.md.
  *
  * Invariant: the leases of one node never overlap, so a write has at most one queue to join.
  */
@@ -12,8 +12,8 @@ import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import { isInSystem, isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
-import { assert, must } from '../../util/assert.ts';
+import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
+import { assert } from '../../util/assert.ts';
 import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import { memberWithActor } from '../register/actors.ts';
@@ -25,7 +25,7 @@ import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import type { RoundGate } from '../replica/round-gate.ts';
 import { tallyOf } from '../register/quorum.ts';
 import { LeaseFollower } from './lease-follower.ts';
-import { candidatesFor } from './lease-spread.ts';
+import { LeaseStarter } from './lease-starter.ts';
 import { PastJournals } from './past-journals.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
 import { answerComparison, computeHashes, hasHashes } from './same-rows.ts';
@@ -43,6 +43,7 @@ import type { NodeName } from '../../cluster/swim-message.ts';
 const MAX_LEASES = 256;
 
 export class Leases implements RowLeases, WorkLeases {
+  readonly starter: LeaseStarter;
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
   private readonly follower: LeaseFollower;
@@ -88,6 +89,12 @@ export class Leases implements RowLeases, WorkLeases {
       handOn: (work) => this.submit(work),
     };
     this.follower = new LeaseFollower(deps, this.demand, (home) => this.leases.has(home));
+    this.starter = new LeaseStarter(deps, this.demand, {
+      isFinishing: () => this.isFinishing,
+      keeps: (slot) => this.keeps(slot),
+      takesWork: (member) => this.takesWork(member),
+      acquire: (span) => void this.acquire(span),
+    });
     deps.hooks.provide(JOURNAL_WATCHER, {
       onCloseWanted: (home, id) => this.requestClose(home, id),
       onEntryAwaited: (home, id) => {
@@ -309,66 +316,7 @@ export class Leases implements RowLeases, WorkLeases {
     return lease?.span.isWide === true ? undefined : lease;
   }
 
-  // --- starting leases ---------------------------------------------------------------------------------------------
-
-  noteTransaction(rows: Iterable<RowName>): void {
-    if (!this.isFinishing) this.noteDemand(new Set(Array.from(rows, slotOfRow)));
-  }
-
-  noteUndeclared(rows: readonly RowName[]): void {
-    const slots = new Set(rows.map(slotOfRow));
-    if (slots.size > 1 && this.spans.of(slots) === undefined) this.noteCrossing(slots);
-  }
-
-  private noteCrossing(slots: ReadonlySet<number>): void {
-    const crossed = new Set(Array.from(slots, (each) => this.spans.around(each)));
-    for (const each of crossed) if (each !== undefined) this.demand.noteCrossing(each, this.nowMs());
-  }
-
-  noteContention(slots: ReadonlySet<number>): void {
-    // A pipeline across replica sets takes no locks, so it does not count against their leases as a transaction does.
-    if (slots.size === 1 || this.spans.of(slots) !== undefined) this.noteDemand(slots);
-  }
-
-  notePop(rows: readonly RowName[]): void {
-    const slots = new Set(rows.map(slotOfRow));
-    // Pops alone do not justify a lease on all keys of the cluster.
-    if (slots.size > 1 && this.spans.all().length > 1) this.noteContention(slots);
-  }
-
-  noteCollision(slot: number): void {
-    const span = this.spans.around(slot);
-    if (span === undefined || this.deps.replica.journals.isWide(slot)) return;
-    if (this.demand.noteCollision(span, slot, this.deps.coordinator.counts.changes, this.nowMs())) this.startWide(span);
-  }
-
-  /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
-  private noteDemand(slots: ReadonlySet<number>): void {
-    const [slot] = slots;
-    if (slot === undefined || this.deps.replica.journals.isWide(slot)) return;
-    const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
-    if (span === undefined) {
-      this.noteCrossing(slots);
-      return;
-    }
-    if (!span.isWide && this.keeps(slot)) return;
-    if (!this.demand.noteTransaction(span, this.nowMs())) return;
-    if (span.isWide) this.startWide(span);
-    else if (this.deps.coordinates(slot)) void this.acquire(span);
-  }
-
-  /** Acquires the lease, or offers it to the member that should hold it (lease-spread.ts). */
-  private startWide(span: Span): void {
-    const { view, peers } = this.deps;
-    const topology = must(view.topology, 'a span belongs to a topology');
-    const able = candidatesFor(topology, view.replicas(span.home).current, view.self).filter(
-      (id) => id === view.self || (isPrompt(view, id) && this.takesWork(id)),
-    );
-    const holder = this.demand.nextCandidate(span, able, this.nowMs());
-    if (holder === view.self) void this.acquire(span);
-    else if (holder !== undefined)
-      peers.tell(holder, LEASE_NEWS, { kind: kind.OFFER, slot: span.home, version: ZERO_VERSION });
-  }
+  // --- acquiring and ending leases ---------------------------------------------------------------------------------
 
   private async acquire(span: Span): Promise<void> {
     const { view, replica } = this.deps;

@@ -1,12 +1,12 @@
 /** What a leaseholder runs in its rounds, and how the rest of the node reaches a lease. routing/relay/ is the other side. */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { hook } from '../../util/hooks.ts';
 import type { RunReceipt } from '../lineage/edge-recorder.ts';
 import type { RoundRows } from './round-rows.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
+import type { LeaseStarter } from './lease-starter.ts';
 
 /** What work waits for if a round could run none of it: the disk, the release of a lock, or just the next round. */
 export type Wait = Promise<unknown> | { readonly lockedUntilMs: number } | 'next';
@@ -52,16 +52,7 @@ export interface WorkLeases {
   noteAnswer(lease: LeaseAddress, isTaken: boolean): void;
   /** Tells a member that is no replica of the slot's lease, if there is one. */
   advertise(slot: number, to: NodeName): void;
-  /** Counts a transaction that takes locks, and acquires a lease if such transactions are frequent. */
-  noteTransaction(rows: Iterable<RowName>): void;
-  /** Reports all keys of a transaction that has written undeclared ones. A lease on only some of them would decline it. */
-  noteUndeclared(rows: readonly RowName[]): void;
-  /** Reports that a busy key holds up a pipeline on these slots, which one lease could run in a single round. */
-  noteContention(slots: ReadonlySet<number>): void;
-  /** Reports that a blocking pop has been served at once without a lease, which takes a request for each of its keys. */
-  notePop(rows: readonly RowName[]): void;
-  /** Reports that another node's write has found its key in this slot being written. */
-  noteCollision(slot: number): void;
+  readonly starter: LeaseStarter;
 }
 
 export const WORK_LEASES = hook<WorkLeases>('leases for work', 'cluster');

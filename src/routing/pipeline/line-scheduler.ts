@@ -212,7 +212,7 @@ export class LineScheduler implements Lines, PlanView {
       return;
     }
     const contended = contendedSlots(line.waiting, this);
-    if (contended !== undefined) runs.relay.leases?.noteContention(contended);
+    if (contended !== undefined) runs.relay.leases?.starter.noteContention(contended);
     if ('count' in way) void this.transact(line, way.count, way.path === 'coordinator');
     else if (way.path !== 'batch' || !this.join(line, way.plan)) {
       line.waiting.shift();
