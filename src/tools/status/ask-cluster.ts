@@ -59,6 +59,7 @@ function whenRefused(error: unknown): Answer {
   throw error;
 }
 
+/** For a request that only adds detail, and that a user may be denied or an earlier release may not know. */
 function whenDenied(error: unknown): Answer {
   if (error instanceof RemoteError) return '';
   throw error;

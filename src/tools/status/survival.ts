@@ -4,7 +4,10 @@ import { type ClusterFacts, isThere } from './node-facts.ts';
 
 const UNITS = { machines: 'machine', racks: 'rack', centres: 'data centre' } as const;
 
-/** Returns a line for each kind of failure. There is none for a node of an earlier release, or while keys are stopped already. */
+/**
+ * Returns one line each for machines, racks and data centres. It returns no line if the node that was asked runs an
+ * earlier release, or if some keys have no majority already.
+ */
 export function survivalLines({ cluster, nodes }: ClusterFacts): string[] {
   const further = nodes.every(isThere) ? '' : 'further ';
   return Object.entries(UNITS).flatMap(([kind, unit]) => {
