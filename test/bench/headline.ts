@@ -12,9 +12,9 @@ import type { Cell } from './patterns/report.ts';
 import { fixed, machine, markdownTable, median, whole } from './statistics.ts';
 
 const HELP = `npm run bench -- headline [options]
-  --rounds N    the servers take turns so many times, and the median counts (default 3)
-  --seconds N   of one round (default 1.5)
-  --warm-up N   seconds for each workload on Kvorum, whose code is compiled while it runs (default 8)
+  --rounds N    the servers take turns so many times, and the median counts (default 5)
+  --seconds N   of one turn (default 1); a cluster loses its lease if the other turns take five seconds
+  --warm-up N   seconds for each workload on Kvorum, whose code is compiled while it runs (default 25)
 ${KVROCKS_HELP}`;
 
 const WORKLOADS: Readonly<Record<string, Pattern>> = {
@@ -87,9 +87,9 @@ function tableOf(title: string, columns: readonly Column[], kind: 'rate' | 'cpuU
 
 export async function run(args: readonly string[]): Promise<void> {
   const options = {
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '1.5' },
-    'warm-up': { type: 'string', default: '8' },
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '1' },
+    'warm-up': { type: 'string', default: '25' },
   } as const;
   const { values } = commandLine(HELP, { args, options }, ['rounds', 'seconds', 'warm-up']);
   const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)];
