@@ -48,10 +48,10 @@ import { Failed, method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
 
 /**
- * A collection is sent in parts. A part ends after this many elements or after `PART_BYTES` bytes, which is about a
- * millisecond of work for the sender and for the receiver.
+ * A collection is sent in parts. A part ends after this many elements or after `PART_BYTES` bytes, which is about two
+ * milliseconds of work for the sender and for the receiver. Each part takes a round trip, and writes may wait for them all.
  */
-const PART_ELEMENTS = 500;
+const PART_ELEMENTS = 1_000;
 const PART_BYTES = 256 * 1024;
 
 const MAX_OPEN_COPIES = 16;

@@ -74,6 +74,12 @@ const PART_PAUSE_MS = 2;
 
 const TIMEOUT_MS = 2_000;
 
+/**
+ * While its source is late, writes may need the copy for their majority. So a copy that has run for less than this begins
+ * anew at the next replica. An older one has more to lose than the timeout costs.
+ */
+const RESTART_WITHIN_MS = TIMEOUT_MS;
+
 export interface CopiesOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly store: Store;
@@ -107,6 +113,13 @@ export interface CopiedRow {
   readonly generation: number;
   /** The collection's state without its elements, encoded as a delta with no changes whose base is `version`. */
   readonly state: Uint8Array;
+}
+
+/** The replica that a copy reads from. */
+interface Source {
+  readonly id: MemberId;
+  /** Until this time, the copy gives this replica up as soon as it is late. */
+  readonly restartsUntilMs: number;
 }
 
 /** The progress of fetching one row. */
@@ -443,9 +456,11 @@ export class RowCopies {
     const { env, settle } = this.options;
     const sources = this.options.sources(copy.row);
     let damaged = 0;
-    for (const { id: from } of sources) {
+    for (const [i, { id: from }] of sources.entries()) {
+      const hasNext = sources.slice(i + 1).some(({ isSpared }) => !isSpared);
+      const restartsUntilMs = hasNext ? monotonicMs(env.clock) + RESTART_WITHIN_MS : 0;
       try {
-        if (await this.copyFrom(from, copy)) {
+        if (await this.copyFrom({ id: from, restartsUntilMs }, copy)) {
           await this.follow(copy);
           copy.isFilled = true;
         }
@@ -469,7 +484,7 @@ export class RowCopies {
   }
 
   /** Fetches the missing deltas or elements from one replica. Returns false if the fetch has failed. */
-  private async copyFrom(from: MemberId, copy: RowCopy): Promise<boolean> {
+  private async copyFrom(from: Source, copy: RowCopy): Promise<boolean> {
     const { row, wanted, have } = copy;
     const answer = await this.ask(from, { kind: 'open', row, version: wanted, have });
     if (answer === undefined || copy.isOver) return false;
@@ -480,7 +495,7 @@ export class RowCopies {
     return true;
   }
 
-  private async copyElements(from: MemberId, copy: RowCopy, opened: OpenedCopy): Promise<boolean> {
+  private async copyElements(from: Source, copy: RowCopy, opened: OpenedCopy): Promise<boolean> {
     const head = Buffer.from(copy.row, 'latin1');
     const cells = this.options.cellsAhead({ head, headLength: head.length }, opened.version);
     copy.cells = cells;
@@ -522,8 +537,10 @@ export class RowCopies {
     if (pauseMs > 0) await sleep(env.timers, pauseMs);
   }
 
-  private ask(to: MemberId, request: CopyRequest): Promise<Uint8Array | undefined> {
-    return this.options.peers.ask(to, COPY, request, { epoch: 0, timeoutMs: TIMEOUT_MS });
+  private ask({ id, restartsUntilMs }: Source, request: CopyRequest): Promise<Uint8Array | undefined> {
+    const { env, peers } = this.options;
+    const untilLate = monotonicMs(env.clock) < restartsUntilMs;
+    return peers.ask(id, COPY, request, { epoch: 0, timeoutMs: TIMEOUT_MS, untilLate });
   }
 
   // --- dropping copies ---------------------------------------------------------------------------------------------

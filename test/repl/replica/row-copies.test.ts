@@ -35,6 +35,8 @@ import { testEnv } from '../../support/test-jobs.ts';
 
 const ROW = rowOf('key');
 const SLOT = slotOfRow(ROW);
+/** The first member answers for `from`. The second becomes late when it is asked, and never answers. */
+const [PROMPT, LATE] = [9, 8];
 
 /** Waits of a second and more, which end when a test says so. */
 const longWaits = new Set<() => void>();
@@ -63,6 +65,7 @@ class Copier {
   readonly replica: Replica;
   readonly keyspace: Keyspace;
   limit = 0;
+  sources = [PROMPT];
 
   constructor(from?: Copier, startMs = BENCH_MS) {
     const { store, state, view } = this;
@@ -70,24 +73,31 @@ class Copier {
     const keyspace = new Keyspace({ store, state, hlc, actor: 1 });
     this.keyspace = keyspace;
     const env = testEnv({ timers, log: silent });
+    const peers = scriptedPeers((_to, { method, payload }, answered) => {
+      if (method === DELTAS.number) {
+        const request = DELTAS.request.decode(payload);
+        void from?.replica.deltaSource
+          .answer(request)
+          .then((told) => answered(told instanceof Failed ? undefined : DELTAS.answer.encode(told, request)));
+        return;
+      }
+      void from?.replica.source
+        .answer(COPY.request.decode(payload))
+        .then((told) => answered(told instanceof Failed ? undefined : told));
+    });
     this.copies = new RowCopies({
       env,
       store,
       memory: keyspace.cells,
       limit: () => this.limit,
-      sources: () => (from === undefined ? [] : [{ id: 9, isSpared: false, isLate: false, isOutdated: false }]),
-      peers: scriptedPeers((_to, { method, payload }, answered) => {
-        if (method === DELTAS.number) {
-          const request = DELTAS.request.decode(payload);
-          void from?.replica.deltaSource
-            .answer(request)
-            .then((told) => answered(told instanceof Failed ? undefined : DELTAS.answer.encode(told, request)));
-          return;
-        }
-        void from?.replica.source
-          .answer(COPY.request.decode(payload))
-          .then((told) => answered(told instanceof Failed ? undefined : told));
-      }),
+      sources: () =>
+        from === undefined ? [] : this.sources.map((id) => ({ id, isSpared: false, isLate: false, isOutdated: false })),
+      peers: {
+        ask: (to, method, request, options) => {
+          if (to !== LATE) return peers.ask(to, method, request, options);
+          return options?.untilLate === true ? Promise.resolve(undefined) : new Promise(() => {});
+        },
+      },
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (cells) => keyspace.endCellsAhead(cells),
       settle: () => undefined,
@@ -151,6 +161,16 @@ void test('a replica that never had a collection copies it, and takes the next c
   assert.equal(target.accept(ballot(3), source.changed(ballot(3), 'third')), 'accepted');
   assert.deepEqual(target.whole(), source.whole());
   assert.equal(source.store.openCursors, 0);
+});
+
+void test('a copy does not wait for a source that has become late, if another replica has the collection', async () => {
+  const source = new Copier();
+  source.accept(ballot(1), collection(ballot(1)));
+  const target = new Copier(source);
+  target.sources = [LATE, PROMPT];
+  assert.equal(target.accept(ballot(2), source.changed(ballot(2), 'second')), 'need');
+  await turns();
+  assert.equal(target.copies.counts.rowsCopied, 1);
 });
 
 void test('a replica leaves its slot to another coordinator only for a collection above the threshold', async () => {
