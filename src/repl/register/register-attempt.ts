@@ -284,6 +284,7 @@ export function leftOutOf<V, C, R>(
 export function awaitsOnlyLate<V, C, R>(
   work: RowWork<V, C, R>,
   { lateOf, downOf, isInDoubt }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'downOf' | 'isInDoubt'>,
+  nowMs: number,
 ): boolean {
   const { attempt, tries } = work;
   if (attempt === undefined || lateOf === undefined || tries >= MAX_HASTY_TRIES) return false;
@@ -295,7 +296,9 @@ export function awaitsOnlyLate<V, C, R>(
   // A replica may never be able to accept a journal entry that is proposed a second time, because it has promised a
   // higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.
   if (attempt.result === undefined || !isJournalRow(work.row)) return false;
-  return work.doubt !== undefined || work.batch.some(({ change }) => isInDoubt?.(change) === true);
+  // A revocation proposes an entry again too, and has a short deadline so that it can try anew.
+  const isOverdue = work.batch.every(({ deadlineMs }) => deadlineMs <= nowMs);
+  return isOverdue || work.doubt !== undefined || work.batch.some(({ change }) => isInDoubt?.(change) === true);
 }
 
 /** Whether the replica `replica` can still accept the attempt's proposal, and its vote would complete a majority. */

@@ -384,7 +384,7 @@ export class RegisterCore<V, C, R> {
     for (const work of this.rows.values()) {
       const attempt = work.attempt;
       const isDue = work.dueMs <= nowMs;
-      if (!isDue && !awaitsOnlyLate(work, this.deps)) continue;
+      if (!isDue && !awaitsOnlyLate(work, this.deps, nowMs)) continue;
       if (attempt?.result !== undefined) this.fail(work, attempt, nowMs);
       else if (attempt?.isPromised === true) this.promised(work, attempt, nowMs);
       else if (isDue) this.begin(work, nowMs);

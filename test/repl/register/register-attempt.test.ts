@@ -9,7 +9,7 @@ import { ROW } from '../scripted-replicas.ts';
 const BALLOT = { stamp: 5, actor: 1 };
 
 /** Replica 1 has accepted the proposal, 2 is unable to, and 3 is late. */
-function isEnded(row: RowName, isInDoubt: boolean): boolean {
+function isEnded(row: RowName, isInDoubt: boolean, nowMs = 0): boolean {
   const waiting = { change: 0, deadlineMs: 1_000 };
   const work = new RowWork<number, number, number>(row, waiting);
   const replicas = { current: [1, 2, 3], incoming: [] };
@@ -18,7 +18,7 @@ function isEnded(row: RowName, isInDoubt: boolean): boolean {
   attempt.unable = attempt.tally.bitOf(2);
   work.attempt = attempt;
   work.batch = [waiting];
-  return awaitsOnlyLate(work, { lateOf: (tally) => tally.bitOf(3), isInDoubt: () => isInDoubt });
+  return awaitsOnlyLate(work, { lateOf: (tally) => tally.bitOf(3), isInDoubt: () => isInDoubt }, nowMs);
 }
 
 void test('a repeated journal entry that a prompt replica cannot accept does not wait for a late one', () => {
@@ -29,11 +29,15 @@ void test('a new entry and a write of a key do wait, because the late replica ma
   assert.deepEqual([isEnded(journalRowOf(0), false), isEnded(ROW, true)], [false, false]);
 });
 
+void test('a write of a journal waits for a late replica only until its deadline', () => {
+  assert.deepEqual([isEnded(journalRowOf(0), false, 999), isEnded(journalRowOf(0), false, 1_000)], [false, true]);
+});
+
 void test('a refused proposal does not wait for a replica that has been found unhealthy since it was sent', () => {
   const work = new RowWork<number, number, number>(ROW, { change: 0, deadlineMs: 1_000 });
   const attempt = new Attempt<number, number>(1, BALLOT, { current: [1, 2, 3], incoming: [] }, undefined);
   attempt.refused = attempt.tally.maskOf([1, 2]);
   work.attempt = attempt;
-  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: () => 0 }), false);
-  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: (tally) => tally.bitOf(3) }), true);
+  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: () => 0 }, 0), false);
+  assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: (tally) => tally.bitOf(3) }, 0), true);
 });
