@@ -3,10 +3,10 @@
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import type { Company } from './company.ts';
-import { clusterOf, topologyOf, votesOnAll } from './inside.ts';
+import { clusterOf, memberOf, replicasOf, topologyOf, votesOnAll } from './inside.ts';
 import type { Ending, Machine } from './machine.ts';
 import { isLinkFailure, type Outage } from './one-failure.ts';
-import { BACKLOG_LENGTH } from './services-company.ts';
+import { BACKLOG, BACKLOG_LENGTH } from './services-company.ts';
 import { areReady } from './sim-cluster.ts';
 import { Stalls } from './stalls.ts';
 import type { FailureName } from './swarm.ts';
@@ -120,6 +120,9 @@ export class FailingNodes {
 
   async run(names: readonly FailureName[]): Promise<void> {
     const { world } = this;
+    const firstReplicas = world.machines.filter(
+      ({ node }) => node !== undefined && replicasOf(node, BACKLOG).includes(memberOf(node)),
+    );
     for (const name of names) {
       for (const company of world.companies) company.prolong();
       await this.sleep(400, 700);
@@ -133,16 +136,21 @@ export class FailingNodes {
       await this.until(() => isReady(victim), `${victim.name} does not become ready after ${name}`);
       await this.sleep(SETTLING_MS, SETTLING_MS);
       if (!isLinkFailure(name)) world.targets.push(victim.name);
-      if (!world.swarm.joins) this.checkCopies(name);
+      if (!world.swarm.joins) this.checkCopies(name, firstReplicas);
       if (name !== 'none') this.outages.push({ name, victim: victim.name, startMs, endMs, recoveredMs: this.nowMs });
     }
   }
 
-  /** A replica that is behind must fetch only what it lacks. One that has restarted may not know what it has applied last. */
-  private checkCopies(failure: FailureName): void {
-    for (const { name, node, lives } of this.world.machines) {
+  /**
+   * A replica that is behind must fetch only what it lacks. One that has restarted may not know what it has applied last.
+   * Gathering may move the slot to another node, which then needs one whole copy.
+   */
+  private checkCopies(failure: FailureName, firstReplicas: readonly Machine[]): void {
+    for (const machine of this.world.machines) {
+      const { name, node, lives } = machine;
+      const needed = firstReplicas.includes(machine) ? 0 : BACKLOG_LENGTH;
       const copied = (node && clusterOf(node)?.copies.counts.elementsCopied) ?? 0;
-      if (lives === 1 && copied >= BACKLOG_LENGTH / 2)
+      if (lives === 1 && copied >= needed + BACKLOG_LENGTH / 2)
         this.world.violation(`${name} has copied ${copied} elements after ${failure}`);
     }
   }

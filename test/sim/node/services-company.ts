@@ -37,7 +37,7 @@ const listed = (key: string): Counter => ({ increase: ['LPUSH', key, padded('ele
 /** Copying so many elements takes a replica 40 round trips and as many pauses, which no client may wait for. */
 export const BACKLOG_LENGTH = 20_000;
 const FILLED_AT_ONCE = 2_000;
-const BACKLOG = '{backlog}';
+export const BACKLOG = '{backlog}';
 
 /** A collection that takes long to copy. */
 interface Backlog {
