@@ -25,12 +25,14 @@
 import { Lifetime } from '../background/lifetime.ts';
 import { parseHostPort } from '../config/cluster-options.ts';
 import type { Connection, ConnectionEvents, Log, Network, Random, TlsIdentity } from '../env/env.ts';
+import { EMPTY } from '../util/bytes.ts';
 import type { Outgoing, BusOutcome } from './bus-core.ts';
 import type { BusCounters } from './bus-counters.ts';
 import { BusConnection, type ConnectionHost } from './bus-connection.ts';
 import type { BusPeer } from './bus-peer.ts';
 import { type Feature, missingFeature } from '../schema/capabilities.ts';
-import type { FrameWriter } from './frame.ts';
+import { busMethod } from './bus-method.ts';
+import { type FrameWriter, priority } from './frame.ts';
 import { refusal, type HelloPeer, type HelloSelf, type Judgement, type Refusal, type Refused } from './hello.ts';
 import type { NodeName } from './swim-message.ts';
 
@@ -95,6 +97,8 @@ const ADMISSION_REFUSALS: Readonly<Partial<Record<Admission, Refusal>>> = {
   lost: { code: refusal.LOST, reason: 'the data centre of the refused node was declared lost with KV.FORGETCENTRE' },
   unknown: { code: refusal.NO_MEMBER, reason: 'the refused node is not known as a member of this cluster' },
 };
+
+const TO_ITSELF: Refusal = { code: refusal.SELF, reason: 'the node has connected to itself' };
 
 /** The maximum length of an address in a refusal, whose whole text must fit into 255 bytes. */
 const MAX_TOLD_ADDRESS = 64;
@@ -169,6 +173,20 @@ export class BusMeeting implements ConnectionHost {
   /** Returns why the last attempt to reach this address failed, or undefined if it succeeded. */
   whyMissed(address: string): string | undefined {
     return this.reasons.get(address);
+  }
+
+  /** Dials the address, and resolves to whether this process is found there. */
+  leadsHere(address: string): Promise<boolean> {
+    const outgoing = {
+      method: busMethod.PING,
+      priority: priority.CONTROL,
+      deadlineMs: this.host.nowMs() + 2 * CALL_MS,
+      epoch: 0,
+      payload: EMPTY,
+    };
+    return new Promise((resolve) => {
+      this.send(address, { outgoing, ended: () => resolve(this.whyMissed(address) === TO_ITSELF.reason) });
+    });
   }
 
   /** Returns the refusal for a node that must be kept out of the cluster, or undefined for any other node. */
@@ -473,7 +491,7 @@ export class BusMeeting implements ConnectionHost {
 function judgeOwn(connection: BusConnection, hello: HelloPeer): Refusal | undefined {
   const { address, instance } = connection.told;
   const own = { address, instance: Buffer.from(instance).toString('hex') };
-  if (own.instance === hello.instance) return { code: refusal.SELF, reason: 'the node has connected to itself' };
+  if (own.instance === hello.instance) return TO_ITSELF;
   // Only the accepting side refuses, after the dialling side has authenticated itself.
   return connection.role === 'caller' ? undefined : refusalOfDuplicate(own, hello);
 }

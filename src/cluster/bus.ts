@@ -330,8 +330,15 @@ export class Bus {
     return this.meeting.whyMissed(address);
   }
 
-  noticeAt(address: string, outgoing: Outgoing): void {
-    this.send(address, { outgoing, ended: undefined });
+  /** Sends a notice to the node `name` if that is connected, and otherwise to whichever node is at the address. */
+  noticeAt(address: string, outgoing: Outgoing, name?: NodeName): void {
+    if (name !== undefined && this.peers.get(name)?.isUp === true) this.notice(name, outgoing);
+    else this.send(address, { outgoing, ended: undefined });
+  }
+
+  /** Dials the address that this node announces, and resolves to whether this very process answers there. */
+  ownsAddress(): Promise<boolean> {
+    return this.meeting.leadsHere(this.options.address);
   }
 
   /** Whether the node is connected, of the same cluster and answering, or is a live member that needs no connection. */

@@ -234,7 +234,7 @@ export class Membership {
         const payload = encodeSwim({ from: this.identity, address: this.address, message: effect.message });
         const { epoch } = this.about();
         const outgoing = { method: SWIM.number, priority: priority.CONTROL, deadlineMs: Infinity, epoch, payload };
-        this.bus.noticeAt(effect.to, outgoing);
+        this.bus.noticeAt(effect.to, outgoing, effect.name);
       }
     }
     if (this.state === 'running') this.timer.wakeAt(this.core.wakeAtMs);

@@ -43,7 +43,7 @@ interface Suspicion {
 interface Probe {
   readonly target: NodeName;
   /** For an indirect probe: the address of the member that asked for it, and that member's probe number. */
-  readonly onBehalf: { readonly address: string; readonly probe: number } | undefined;
+  readonly onBehalf: (Receiver & { readonly probe: number }) | undefined;
   /** Whether the bus has prompted it. Such probes fail in bursts, so they do not count for the local health. */
   readonly isPrompted?: boolean;
   /** How many members were asked to probe indirectly, or undefined if none was. */
@@ -56,6 +56,12 @@ type Alarm =
   | { readonly kind: 'probe' | 'gossip' | 'compare' | 'reconnect' | 'ask-again' }
   | { readonly kind: 'no-answer' | 'give-up'; readonly probe: number }
   | { readonly kind: 'suspicion'; readonly name: NodeName; readonly incarnation: number };
+
+/** The name is unknown only for a seed. */
+interface Receiver {
+  readonly address: string;
+  readonly name?: NodeName;
+}
 
 export class SwimCore {
   private readonly config: SwimConfig;
@@ -140,7 +146,7 @@ export class SwimCore {
       case 'reached': {
         // The member's refutation may have been lost with the old connection.
         const member = this.members.get(event.name);
-        if (member?.status === 'suspect' || member?.status === 'dead') this.compareWith(member.address, true);
+        if (member?.status === 'suspect' || member?.status === 'dead') this.compareWith(member, true);
         break;
       }
       case 'missed':
@@ -182,14 +188,14 @@ export class SwimCore {
   }
 
   private contactFirstSeeds(): void {
-    for (const seed of this.seeds.slice(0, MAX_CALLED)) this.compareWith(seed, true);
+    for (const seed of this.seeds.slice(0, MAX_CALLED)) this.compareWith({ address: seed }, true);
   }
 
   /** Contacts the seeds that are not the address of any known member. */
   private contactUnknownSeeds(): void {
     const known = new Set([...this.members.values()].map((member) => member.address));
     const strangers = this.seeds.filter((seed) => !known.has(seed));
-    for (const seed of strangers.slice(0, MAX_CALLED)) this.compareWith(seed, true);
+    for (const seed of strangers.slice(0, MAX_CALLED)) this.compareWith({ address: seed }, true);
   }
 
   // --- time --------------------------------------------------------------------------------------------------------
@@ -208,13 +214,13 @@ export class SwimCore {
           break;
         case 'compare': {
           const [other] = this.pick(1, (member) => member.status === 'alive');
-          if (other !== undefined) this.compareWith(other.address, true);
+          if (other !== undefined) this.compareWith(other, true);
           this.alarms.add(nowMs + pushPullMs(this.config, this.members.size), alarm);
           break;
         }
         case 'reconnect': {
           const [other] = this.pick(1, (member) => member.status === 'dead');
-          if (other !== undefined) this.compareWith(other.address, true);
+          if (other !== undefined) this.compareWith(other, true);
           this.contactUnknownSeeds();
           this.alarms.add(nowMs + this.config.reconnectIntervalMs, alarm);
           break;
@@ -223,7 +229,7 @@ export class SwimCore {
           // If many nodes have started together, the seeds' first answers lacked most of them.
           const first = this.seeds.slice(0, MAX_CALLED);
           const [seed] = this.pick(1, ({ address }) => first.includes(address));
-          if (seed !== undefined) this.compareWith(seed.address, true);
+          if (seed !== undefined) this.compareWith(seed, true);
           break;
         }
         case 'no-answer':
@@ -267,7 +273,7 @@ export class SwimCore {
     // A suspect learns of the suspicion from the probe itself, and refutes it in its answer.
     const news = this.takeNews();
     if (target.status === 'suspect') news.unshift(this.newsOf(target, this.name));
-    this.send(target.address, { kind: 'probe', probe, news });
+    this.send(target, { kind: 'probe', probe, news });
     this.alarms.add(nowMs + probeTimeoutMs * timeoutFactor, { kind: 'no-answer', probe });
     this.alarms.add(nowMs + probeIntervalMs * timeoutFactor, { kind: 'give-up', probe });
   }
@@ -288,7 +294,7 @@ export class SwimCore {
     const target = probe === undefined ? undefined : this.members.get(probe.target);
     if (probe === undefined || target === undefined) return;
     if (probe.onBehalf !== undefined) {
-      this.send(probe.onBehalf.address, { kind: 'nack', probe: probe.onBehalf.probe, news: [] });
+      this.send(probe.onBehalf, { kind: 'nack', probe: probe.onBehalf.probe, news: [] });
       return;
     }
     const others = this.pickNear(
@@ -298,7 +304,7 @@ export class SwimCore {
     if (others.length > 0) probe.asked = others.length;
     for (const other of others) {
       const { name, address } = target;
-      this.send(other.address, { kind: 'probe-for', probe: number, target: name, address, news: this.takeNews() });
+      this.send(other, { kind: 'probe-for', probe: number, target: name, address, news: this.takeNews() });
     }
   }
 
@@ -317,6 +323,7 @@ export class SwimCore {
   // --- messages ----------------------------------------------------------------------------------------------------
 
   private receive({ from, address, message }: Extract<SwimEvent, { kind: 'message' }>, nowMs: number): void {
+    const sender = { name: from, address };
     for (const news of message.news) {
       // A member that is new only to this node is no news. A starting node would otherwise gossip the whole cluster.
       const isCatchingUp = message.kind === 'compare' && news.name !== from && !this.members.has(news.name);
@@ -325,16 +332,17 @@ export class SwimCore {
     }
     switch (message.kind) {
       case 'probe':
-        this.send(address, { kind: 'ack', probe: message.probe, news: this.takeNews() });
+        this.send(sender, { kind: 'ack', probe: message.probe, news: this.takeNews() });
         break;
       case 'ack':
-        this.answered(message.probe);
+        this.answered(message.probe, sender);
         break;
       case 'probe-for': {
         const probe = ++this.lastProbe;
-        const onBehalf = { address, probe: message.probe };
+        const onBehalf = { ...sender, probe: message.probe };
         this.probes.set(probe, { target: message.target, onBehalf, asked: undefined, nacks: 0 });
-        this.send(message.address, { kind: 'probe', probe, news: this.takeNews() });
+        const target = { name: message.target, address: message.address };
+        this.send(target, { kind: 'probe', probe, news: this.takeNews() });
         this.alarms.add(nowMs + this.config.probeTimeoutMs * NACK_SHARE, { kind: 'no-answer', probe });
         this.alarms.add(nowMs + this.config.probeIntervalMs, { kind: 'give-up', probe });
         break;
@@ -347,17 +355,19 @@ export class SwimCore {
       case 'gossip':
         break;
       case 'compare':
-        if (message.reply) this.compareWith(address, false);
+        if (message.reply) this.compareWith(sender, false);
         break;
     }
   }
 
-  private answered(number: number): void {
+  private answered(number: number, sender: Required<Receiver>): void {
     const probe = this.probes.get(number);
     if (probe === undefined) return;
+    // A node that has taken over the target's address gets its probes, but cannot vouch for it.
+    if (sender.name !== probe.target && sender.address === this.members.get(probe.target)?.address) return;
     this.probes.delete(number);
     if (probe.onBehalf === undefined) this.adjustHealth(-1);
-    else this.send(probe.onBehalf.address, { kind: 'ack', probe: probe.onBehalf.probe, news: [] });
+    else this.send(probe.onBehalf, { kind: 'ack', probe: probe.onBehalf.probe, news: [] });
   }
 
   /**
@@ -507,7 +517,7 @@ export class SwimCore {
   private sayGoodbye(): void {
     const news = [this.newsOf(this.self, this.name)];
     const listens = ({ status }: Known): boolean => status !== 'left';
-    for (const { address } of this.pick(this.members.size, listens)) this.send(address, { kind: 'gossip', news });
+    for (const member of this.pick(this.members.size, listens)) this.send(member, { kind: 'gossip', news });
   }
 
   private gossip(nowMs: number): void {
@@ -517,11 +527,11 @@ export class SwimCore {
       isReachable(member) || (member.status === 'dead' && nowMs - member.sinceMs < gossipToDeadMs);
     for (const member of this.pickNear(gossipNodes, listens)) {
       const news = this.takeNews();
-      if (news.length > 0) this.send(member.address, { kind: 'gossip', news });
+      if (news.length > 0) this.send(member, { kind: 'gossip', news });
     }
   }
 
-  private compareWith(address: string, reply: boolean): void {
+  private compareWith(to: Receiver, reply: boolean): void {
     const news: News[] = [];
     for (const member of this.members.values()) {
       // Report a suspect once for each member that suspects it, and a dead member in this node's name.
@@ -529,7 +539,7 @@ export class SwimCore {
       if (suspectedBy !== undefined) for (const from of suspectedBy) news.push(this.newsOf(member, from));
       else news.push(this.newsOf(member, member.status === 'dead' ? this.name : member.name));
     }
-    this.send(address, { kind: 'compare', reply, news });
+    this.send(to, { kind: 'compare', reply, news });
   }
 
   // --- parts -------------------------------------------------------------------------------------------------------
@@ -569,8 +579,8 @@ export class SwimCore {
     this.effects.push({ kind: 'changed', member: { ...member } });
   }
 
-  private send(to: string, message: SwimMessage): void {
-    this.effects.push({ kind: 'send', to, message });
+  private send({ address, name }: Receiver, message: SwimMessage): void {
+    this.effects.push({ kind: 'send', to: address, name, message });
   }
 }
 

@@ -54,7 +54,8 @@ export type SwimEvent =
   | { readonly kind: 'leave' };
 
 export type SwimEffect =
-  | { readonly kind: 'send'; readonly to: string; readonly message: SwimMessage }
+  /** `to` is an address, which two nodes may claim. `name` says which of them is meant. */
+  | { readonly kind: 'send'; readonly to: string; readonly name: NodeName | undefined; readonly message: SwimMessage }
   /** The record of a member has changed. */
   | { readonly kind: 'changed'; readonly member: Readonly<Known> };
 

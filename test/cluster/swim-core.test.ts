@@ -179,3 +179,21 @@ void test('an address at which nobody is known to be is called again and again, 
   for (let nowMs = 10; nowMs <= 3 * LAN.reconnectIntervalMs; nowMs += 10) step({ kind: 'wake' }, nowMs);
   assert.ok((called.get('later:1') ?? 0) >= 3, `${called.get('later:1')} calls`);
 });
+
+void test('a member is suspected although the node that has taken over its address answers the probes', () => {
+  const core = new SwimCore({ name: 'a', address: 'here:1', about: '', incarnation: 1, random: () => 0.5 });
+  const address = 'other:1';
+  core.step({ kind: 'start', seeds: [address] }, 0);
+  const news = ['old', 'new'].map(
+    (name) => ({ name, status: 'alive', incarnation: 1, address, about: '', from: name }) as const,
+  );
+  core.step({ kind: 'message', from: 'new', address, message: { kind: 'gossip', news } }, 1);
+  for (let nowMs = 10; nowMs <= 5 * LAN.probeIntervalMs; nowMs += 10) {
+    for (const effect of core.step({ kind: 'wake' }, nowMs)) {
+      if (effect.kind !== 'send' || effect.message.kind !== 'probe') continue;
+      const message = { kind: 'ack', probe: effect.message.probe, news: [] } as const;
+      core.step({ kind: 'message', from: 'new', address, message }, nowMs);
+    }
+  }
+  assert.deepEqual([core.get('old')?.status, core.get('new')?.status], ['suspect', 'alive']);
+});
