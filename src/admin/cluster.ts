@@ -7,6 +7,7 @@
 import { hostIn } from '../config/cluster-options.ts';
 import { BUS_PORT_OFFSET } from '../config/cluster-options.ts';
 import { SLOT_COUNT, slotOf } from '../schema/slot.ts';
+import { hasSameName } from '../cluster/former-selves.ts';
 import type { Topology } from '../cluster/topology.ts';
 import { TopologyError } from '../repl/topology/topology-register.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -210,7 +211,11 @@ function writtenInSlot({ args, writes }: ScriptQuery<ServerContext>): WrittenKey
 function checkKnown(name: string, context: ServerContext): void {
   const members = context.server.cluster?.topology?.members ?? [];
   const isKnown = name === context.server.nodeId || members.some((member) => member.identity === name);
-  if (!isKnown) throw new CommandError(`ERR Unknown node ${name}`);
+  if (!isKnown) throw unknownNode(name);
+}
+
+export function unknownNode(name: string): CommandError {
+  return new CommandError(`ERR Unknown node ${name}`);
 }
 
 function noReplicas(_view: View, args: Args, context: ServerContext): Reply {
@@ -261,9 +266,20 @@ function meet(_view: View, args: Args, context: ServerContext): Reply | Promise<
 
 function forget(_view: View, args: Args, context: ServerContext): Reply | Promise<Reply> {
   const name = args.text(2).toLowerCase();
-  checkKnown(name, context);
   if (name === context.server.nodeId) throw new CommandError("ERR I tried hard but I can't forget myself...");
-  return whenChanged(facadeOf(context).forget(name));
+  if (context.server.cluster === undefined) throw unknownNode(name);
+  return forgetIn(context.server.cluster, name).catch(topologyErrorReply);
+}
+
+/** It also succeeds for a member that the cluster has replaced by itself, before the operator came to it. */
+async function forgetIn(cluster: ClusterFacade, name: string): Promise<Reply> {
+  const members = cluster.topology?.members ?? [];
+  const member = members.find(({ identity }) => identity === name);
+  if (member === undefined)
+    return (await cluster.replaced.confirm(name)) ? OK : new ErrorReply(unknownNode(name).message);
+  await cluster.forget(name);
+  if (members.some((other) => other !== member && hasSameName(other, member))) await cluster.replaced.confirm(name);
+  return OK;
 }
 
 function members(_view: View, _args: Args, context: ServerContext): Reply {

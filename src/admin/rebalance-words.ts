@@ -9,6 +9,7 @@ import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, parseWeight, shortText } from '../config/cluster-options.ts';
 import { OptionError } from '../config/option.ts';
 import type { LayoutChange } from '../repl/topology/steering-plans.ts';
+import { unknownNode } from './cluster.ts';
 import { integerOf, syntaxError } from './server-row.ts';
 
 const WRONG_REPLICAS = `ERR the replication factor is a number from 1 to ${MAX_REPLICAS}`;
@@ -17,17 +18,19 @@ const WRONG_SHARDS = 'ERR the number of shards is a positive integer';
 
 /**
  * Parses the arguments after the subcommand. The returned topology is `current` plus the nodes of any ADD, which is
- * good only for planning. Throws `CommandError`.
+ * good only for planning. `strangers` are the ids that name no member, and whose changes are left out. Throws
+ * `CommandError`.
  */
 export function parseLayoutChange(
   args: Args,
   current: Topology,
   { mayAdd }: { readonly mayAdd: boolean },
-): { readonly topology: Topology; readonly change: LayoutChange } {
+): { readonly topology: Topology; readonly change: LayoutChange; readonly strangers: readonly string[] } {
   let { members } = current;
   let replicas: number | undefined;
   let scatterWidth: number | undefined;
   const changed = new Map<MemberId, LayoutChange['members'][number]>();
+  const strangers: string[] = [];
   for (let at = 2; at < args.count;) {
     const word = args.upper(at);
     const left = args.count - at - 1;
@@ -40,6 +43,13 @@ export function parseLayoutChange(
     } else if ((word === 'WEIGHT' || word === 'RACK') && left >= 2) {
       const named = membersNamed(members, args.text(at + 1));
       const value = word === 'RACK' ? { rack: nameAt(args, at + 2) } : { weight: weightAt(args, at + 2) };
+      if (named.length === 0) {
+        const name = args.text(at + 1);
+        // Only a request to drain it can be true of a member that is gone.
+        if (!('weight' in value) || value.weight > 0 || !NODE_ID.test(name))
+          throw unknownNode(name.slice(0, MAX_QUOTED));
+        strangers.push(name);
+      }
       for (const { id } of named) changed.set(id, { ...changed.get(id), id, ...value });
       at += 3;
     } else if (word === 'ADD' && left >= 1) {
@@ -64,6 +74,7 @@ export function parseLayoutChange(
   return {
     topology: applyChanges(current, changes),
     change: { replicas, scatterWidth, members: [...changed.values()] },
+    strangers,
   };
 }
 
@@ -73,11 +84,12 @@ export function parseLayoutChange(
  */
 function membersNamed(members: readonly Member[], name: string): Member[] {
   const member = members.findLast((each) => each.identity === name.toLowerCase() || formatHostPort(each) === name);
-  if (member === undefined) throw new CommandError(`ERR Unknown node ${name.slice(0, MAX_QUOTED)}`);
+  if (member === undefined) return [];
   return formatHostPort(member) === name ? members.filter((each) => machineOf(each) === machineOf(member)) : [member];
 }
 
 const MAX_QUOTED = 128;
+const NODE_ID = /^[\da-f]{40}$/i;
 
 function plannedMachine(
   firstId: MemberId,

@@ -4,13 +4,13 @@ import { machineOf } from '../cluster/machines.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
-import { DoubleReply, MapReply, OK, type Reply } from '../commands/reply.ts';
+import { DoubleReply, ErrorReply, MapReply, OK, type Reply } from '../commands/reply.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { memoryBytes } from '../config/option.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Preview, RebalanceControl } from '../repl/topology/rebalance-control.ts';
 import { groupBy } from '../util/arrays.ts';
-import { facadeOf, topologyErrorReply } from './cluster.ts';
+import { facadeOf, topologyErrorReply, unknownNode } from './cluster.ts';
 import { parseLayoutChange } from './rebalance-words.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { ADMIN, container, plainRow, type PlainRow } from './server-row.ts';
@@ -48,8 +48,41 @@ function status(_view: View, _args: Args, context: ServerContext): Promise<Reply
 }
 
 function plan(_view: View, args: Args, context: ServerContext): Promise<Reply> {
-  const { topology, change } = parseLayoutChange(args, topologyOf(context), { mayAdd: true });
-  return facadeOf(context).rebalance.preview(topology, change).then(planReply, topologyErrorReply);
+  const { topology, change, strangers } = parseLayoutChange(args, topologyOf(context), { mayAdd: true });
+  const { rebalance } = facadeOf(context);
+  return ifReplaced(context, strangers, () => rebalance.preview(topology, change).then(planReply, topologyErrorReply));
+}
+
+function apply(_view: View, args: Args, context: ServerContext): Promise<Reply> {
+  const { change, strangers } = parseLayoutChange(args, topologyOf(context), { mayAdd: false });
+  const { rebalance } = facadeOf(context);
+  return ifReplaced(context, strangers, () => rebalance.apply(change).then(() => OK, topologyErrorReply));
+}
+
+/** Runs a command that drains nodes which are no members, provided that the cluster has replaced them by itself. */
+async function ifReplaced(context: ServerContext, ids: readonly string[], run: () => Promise<Reply>): Promise<Reply> {
+  const replaced = ids.length === 0 ? [] : await facadeOf(context).replaced.known();
+  const unknown = ids.find((id) => !replaced.some(({ identity }) => identity === id.toLowerCase()));
+  return unknown === undefined ? await run() : new ErrorReply(unknownNode(unknown).message);
+}
+
+function listReplaced(_view: View, _args: Args, context: ServerContext): Promise<Reply> {
+  const nowMs = context.server.env.clock.wallMs();
+  return facadeOf(context)
+    .replaced.read()
+    .then((list) =>
+      list.map(
+        ({ identity, address, weight, successor, atMs, isConfirmed }) =>
+          new MapReply([
+            ['id', identity],
+            ['address', address],
+            ['weight', new DoubleReply(weight)],
+            ['successor', successor],
+            ['age-seconds', Math.max(0, Math.floor((nowMs - atMs) / 1000))],
+            ['confirmed', Number(isConfirmed)],
+          ]),
+      ),
+    );
 }
 
 function planReply({ topology, slots, bytes, members }: Preview): Reply {
@@ -77,11 +110,11 @@ function planReply({ topology, slots, bytes, members }: Preview): Reply {
   ]);
 }
 
-function steering(
-  steer: (control: RebalanceControl, args: Args, topology: Topology) => Promise<void>,
-): PlainRow['run'] {
-  return (_view, args, context) =>
-    steer(facadeOf(context).rebalance, args, topologyOf(context)).then(() => OK, topologyErrorReply);
+function steering(steer: (control: RebalanceControl, args: Args) => Promise<void>): PlainRow['run'] {
+  return (_view, args, context) => {
+    topologyOf(context);
+    return steer(facadeOf(context).rebalance, args).then(() => OK, topologyErrorReply);
+  };
 }
 
 function limitIn(args: Args): number {
@@ -112,9 +145,7 @@ const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
     arity: -4,
     syntax: `(${CHANGES})...`,
     summary: 'Changes the replication factor, scatter width, weights and racks in one step.',
-    run: steering((control, args, topology) =>
-      control.apply(parseLayoutChange(args, topology, { mayAdd: false }).change),
-    ),
+    run: apply,
   },
   { name: 'pause', arity: 2, summary: 'Stops all moves of slots.', run: steering((control) => control.pause()) },
   { name: 'resume', arity: 2, summary: 'Lets slots move again.', run: steering((control) => control.resume()) },
@@ -132,6 +163,12 @@ const ROWS: readonly Omit<PlainRow, 'flags' | 'since'>[] = [
     run: steering((control, args) => control.limit(limitIn(args))),
   },
   { name: 'leave', arity: 2, summary: 'Prepares this node for its removal from the cluster.', run: leave },
+  {
+    name: 'replaced',
+    arity: 2,
+    summary: 'Lists the members that the cluster has replaced by itself.',
+    run: listReplaced,
+  },
 ];
 
 export const rebalanceCommand: ServerCommand = container({
@@ -157,5 +194,7 @@ export const rebalanceCommand: ServerCommand = container({
     '    Limits all moves together, for example to 50mb. 0 removes the limit.',
     'LEAVE',
     '    Makes this node take no more writes that only it would store. Returns how many keys still have such writes.',
+    'REPLACED',
+    '    Lists the members that the cluster has replaced by itself.',
   ],
 });

@@ -4,7 +4,8 @@
  * not through 16,384 slots.
  */
 
-import type { Replicas } from './replicas.ts';
+import type { MemberId } from './member.ts';
+import { distinctReplicas, type Replicas } from './replicas.ts';
 
 export interface SlotEntry {
   readonly replicas: Replicas;
@@ -125,4 +126,9 @@ export function isAnyMoving(slots: readonly SlotEntry[]): boolean {
 
 function isSame(a: SlotEntry, b: SlotEntry): boolean {
   return a.replicas === b.replicas && a.since === b.since;
+}
+
+/** Returns the members that are a current or an incoming replica of some slot. */
+export function ownersOf(slots: readonly SlotEntry[]): Set<MemberId> {
+  return new Set(stretchesOf(slots).flatMap(({ entry }) => distinctReplicas(entry.replicas)));
 }

@@ -17,6 +17,7 @@
 
 import { assert, unreachable } from '../util/assert.ts';
 import type { Feature } from '../schema/capabilities.ts';
+import { membersToPlace } from './former-selves.ts';
 import { machineOf } from './machines.ts';
 import type { Member, MemberId } from './member.ts';
 import {
@@ -319,7 +320,12 @@ export function planMoves(topology: Topology): Move[] {
  * replicas share one list of them, so that later comparisons are quick.
  */
 export function* planMovesInSteps(topology: Topology): Steps<Move[]> {
-  const table = yield* planTableInSteps(topology.members, topology.replicas, tableOf(topology), topology.scatter);
+  const table = yield* planTableInSteps(
+    membersToPlace(topology),
+    topology.replicas,
+    tableOf(topology),
+    topology.scatter,
+  );
   const drained = new Set(topology.members.flatMap(({ id, weight }) => (weight === 0 ? [id] : [])));
   const urgent: Move[] = [];
   const others: Move[] = [];
@@ -347,7 +353,7 @@ export function planVoters(
   mayVote: (member: Member) => boolean = () => true,
 ): Extract<TopologyChange, { kind: 'start-voters' }> | undefined {
   const { current, incoming } = topology.voters;
-  const members = topology.members.filter(mayVote);
+  const members = membersToPlace(topology).filter(mayVote);
   if (incoming.length > 0 || members.length === 0) return undefined;
   const machines = new Set(members.map(machineOf)).size;
   const wanted = machines >= MACHINES_FOR_FIVE_VOTERS ? 5 : machines >= 3 ? 3 : 1;

@@ -269,6 +269,14 @@ export const clusterOptions = {
     change: 'live',
     summary: 'move busy slots that transactions use together into one replica set; set it alike on all nodes',
   }),
+  'cluster-replace-after': integer({
+    initial: 0,
+    min: 0,
+    max: 2 ** 31 - 1,
+    change: 'live',
+    summary:
+      'seconds after which a dead member is removed and the others get its slots; 0: never; set it alike on all nodes',
+  }),
   'cluster-pipeline-order': choice({
     initial: 'all',
     choices: ['all', 'slot'],

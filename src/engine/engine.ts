@@ -732,8 +732,13 @@ export class Engine implements Store {
       pins: this.#pins.count,
       lastSequence: this.lastSequence,
       deadBytes: this.#deadSpace.deadBytes,
-      diskNeededBytes: this.#space.neededBytes,
+      diskNeededBytes: this.diskNeededBytes,
     });
+  }
+
+  /** Writes are taken while this much of the disk is free. */
+  get diskNeededBytes(): number {
+    return this.#space.neededBytes;
   }
 }
 

@@ -21,6 +21,7 @@ import { expiryModule } from '../wiring/expiry/module.ts';
 import { feedsModule } from '../wiring/feeds.ts';
 import { followingModule } from '../wiring/following.ts';
 import { handoffModule } from '../wiring/handoff.ts';
+import { healingModule } from '../wiring/healing/module.ts';
 import { historyModule } from '../features/history/module.ts';
 import { searchModule } from '../search/module.ts';
 import { largeStoreModule } from '../wiring/large-store.ts';
@@ -113,4 +114,5 @@ export const MODULES: readonly Module[] = [
   transferModule,
   consoleModule,
   memoryModule,
+  healingModule,
 ];

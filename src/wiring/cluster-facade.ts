@@ -2,6 +2,7 @@
 
 import { defineClusterModule } from '../kernel/module.ts';
 import { ClusterFacade } from '../dispatch/cluster/cluster-facade.ts';
+import { ReplacedMembers } from '../dispatch/cluster/replaced-members.ts';
 import { followLayouts } from '../dispatch/cluster/shard.ts';
 import { CLUSTER_FACADE } from '../dispatch/node-services.ts';
 import { handoffModule } from './handoff.ts';
@@ -19,7 +20,7 @@ export const clusterFacadeModule = defineClusterModule({
     moves: movesModule,
     shardReach: shardReachModule,
   },
-  create({ env, server, hooks, bus, keeper, membership }, needs) {
+  create({ env, server, hooks, shared, bus, keeper, membership }, needs) {
     const { joining, register, centres } = needs.topology;
     const facade = new ClusterFacade({
       env,
@@ -31,12 +32,13 @@ export const clusterFacadeModule = defineClusterModule({
       centres,
       rebalance: needs.moves.rebalance,
       leaving: needs.handoff.leaving,
+      replaced: new ReplacedMembers(shared, env.clock),
       version: server.version,
       ports: () => needs.shardReach.reach.told(),
       isRecovering: needs.replica.isRecovering,
     });
     hooks.provide(CLUSTER_FACADE, facade);
     followLayouts(facade);
-    return {};
+    return { facade };
   },
 });

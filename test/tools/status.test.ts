@@ -133,7 +133,8 @@ void test('a dead member whose address has a new node is to be forgotten, not st
   assert.deepEqual(finding, {
     isProblem: true,
     what: 'b:1 was restarted without its data and has a new id; the old id is still a member',
-    remedy: 'kvorum cluster remove old --server a:1 removes it',
+    remedy:
+      'wait for the new node to replace it; if its log says that it cannot, kvorum cluster remove old --server a:1 removes it',
   });
   assert.deepEqual(more, []);
   const stranger = found(cluster([node('a:1'), node('b:1', {}, old)]));

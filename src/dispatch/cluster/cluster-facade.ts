@@ -18,6 +18,7 @@ import { draining, forgetMember } from '../../repl/topology/topology-forget.ts';
 import type { TopologyJoin } from '../../repl/topology/topology-join.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
 import type { TopologyRegister } from '../../repl/topology/topology-register.ts';
+import type { ReplacedMembers } from './replaced-members.ts';
 
 /** How long CLUSTER FORGET waits for slots to move before it replies that they are moving. */
 export const FORGET_TIMEOUT_MS = 15_000;
@@ -50,6 +51,7 @@ export interface ClusterFacadeOptions {
   readonly centres: Pick<CentreForget, 'dryRun' | 'forget'>;
   readonly rebalance: RebalanceControl;
   readonly leaving: Leaving;
+  readonly replaced: ReplacedMembers;
   readonly bus: Pick<Bus, 'metrics' | 'onHealth'> & { readonly delays: Pick<Bus['delays'], 'isLogStuck'> };
   readonly version: string;
   /** Where clients reach this node. */
@@ -64,6 +66,7 @@ export class ClusterFacade {
   /** Implements KV.REBALANCE. */
   readonly rebalance: RebalanceControl;
   readonly leaving: Leaving;
+  readonly replaced: ReplacedMembers;
   readonly joining: TopologyJoin;
   private readonly env: ClusterFacadeOptions['env'];
   private readonly keeper: TopologyKeeper;
@@ -85,6 +88,7 @@ export class ClusterFacade {
     this.centres = options.centres;
     this.rebalance = options.rebalance;
     this.leaving = options.leaving;
+    this.replaced = options.replaced;
     this.bus = options.bus;
     this.version = options.version;
     this.ownPorts = () => options.ports();

@@ -1,8 +1,9 @@
 /** Decides whether a node may become a member, and how that changes the topology document. */
 
 import { type CapabilitySet, missingFeature } from '../../schema/capabilities.ts';
-import type { Member } from '../../cluster/member.ts';
+import type { Member, MemberId } from '../../cluster/member.ts';
 import { MAX_MEMBERS, type Topology, type TopologyChange } from '../../cluster/topology.ts';
+import { slotsWithoutMajority } from './healing-plans.ts';
 import { addingShard, afterRestart } from './steering-plans.ts';
 import { TopologyError, type TopologyPlan } from './topology-register.ts';
 import { actorsClash } from '../../keyspace/versions/version.ts';
@@ -19,6 +20,7 @@ export function entering(
   entry: Entry,
   capabilities: CapabilitySet | undefined,
   machine: string | undefined,
+  isHealthy: (id: MemberId) => boolean,
 ): TopologyPlan {
   return (topology: Topology): TopologyChange[] => {
     const known = topology.members.find((member) => member.identity === entry.identity);
@@ -41,9 +43,11 @@ export function entering(
     if (machine === undefined) return [{ kind: 'add-member', member: entry }];
     const first = topology.members.find(({ identity }) => identity === machine);
     if (first === undefined) throw new TopologyError('refused', NOT_A_MEMBER);
-    // The shard's directory may only be missing for now, for example because a volume is not mounted.
-    const former = topology.members.find((member) => member.machine === machine && member.busPort === entry.busPort);
-    if (former !== undefined) {
+    // The shard's directory may only be missing for now, for example because a volume is not mounted. So a new shard is
+    // admitted in its place only if other machines can fill it.
+    const formers = topology.members.filter((member) => member.machine === machine && member.busPort === entry.busPort);
+    const [former] = formers;
+    if (former !== undefined && slotsWithoutMajority(topology, formers, isHealthy) > 0) {
       const remedy = `put its directory back, or give it up with kvorum cluster remove ${former.identity}`;
       throw new TopologyError('refused', `this shard was a member and has lost its data: ${remedy}`);
     }

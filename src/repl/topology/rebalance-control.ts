@@ -7,7 +7,16 @@ import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Features } from '../../keyspace/rows/features.ts';
 import { bytesToCopy, type PlanDeps, planRebalance, transfersLeft } from './rebalance-plan.ts';
 import type { RebalanceProgress } from './rebalance-progress.ts';
-import { cancelling, type LayoutChange, limiting, pausing, rearranging, resuming } from './steering-plans.ts';
+import {
+  cancelling,
+  type LayoutChange,
+  limiting,
+  needsScatterFeature,
+  pausing,
+  rearranging,
+  resuming,
+  withScatterFeature,
+} from './steering-plans.ts';
 import type { TopologyKeeper } from './topology-keeper.ts';
 import { TopologyError, type TopologyPlan, type TopologyRegister } from './topology-register.ts';
 
@@ -74,7 +83,7 @@ export class RebalanceControl {
     const plan = rearranging(change);
     if (this.options.keeper.topology?.features.includes('scatter-width') !== true) {
       const newest = await this.change(() => []);
-      if (plan(withScatterFeature(newest)).some(({ kind }) => kind === 'set-scatter')) {
+      if (needsScatterFeature(plan, newest)) {
         const obstacle = await this.options.features.enable('scatter-width');
         if (obstacle !== undefined && (change.scatterWidth ?? newest.scatter.width) !== newest.scatter.width)
           throw new TopologyError('refused', `cannot change the scatter width: ${obstacle}`);
@@ -122,9 +131,4 @@ export class RebalanceControl {
     if (keeper.self === 0) throw new TopologyError('refused', 'this node is not a member of a cluster');
     return await register.change(plan, monotonicMs(env.clock) + CHANGE_TIMEOUT_MS);
   }
-}
-
-/** Returns the document as it would be with the feature, to see what a change would do then. */
-function withScatterFeature(topology: Topology): Topology {
-  return { ...topology, features: [...topology.features, 'scatter-width'] };
 }

@@ -22,9 +22,10 @@
  */
 
 import { minOf, pushAll } from '../../util/arrays.ts';
+import { membersToPlace } from '../../cluster/former-selves.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
 import { addsRedundancy, hasQuorumWithout, type Replicas, sameList, sameMembers } from '../../cluster/replicas.ts';
-import { stretchesOf } from '../../cluster/slot-stretches.ts';
+import { isAnyMoving, ownersOf, stretchesOf } from '../../cluster/slot-stretches.ts';
 import { planMoves, planVoters, type Move, type Topology, type TopologyChange } from '../../cluster/topology.ts';
 import { obstaclesTo } from './rebalance-plan.ts';
 import { concluding } from './steering-plans.ts';
@@ -435,12 +436,8 @@ function kindOf(
  * clients first.
  */
 function isInPlace({ members, slots }: Topology): boolean {
-  const owning = new Set<MemberId>();
-  for (const { entry } of stretchesOf(slots)) {
-    const { replicas } = entry;
-    if (replicas.incoming.length > 0) return false;
-    for (const id of replicas.current) owning.add(id);
-  }
+  if (isAnyMoving(slots)) return false;
+  const owning = ownersOf(slots);
   const weighty = members.filter(({ weight }) => weight > 0);
   return owning.size === weighty.length && weighty.every(({ id }) => owning.has(id));
 }
@@ -479,7 +476,7 @@ export function rebalancerOf(topology: Topology, isHealthy: (id: MemberId) => bo
  * Returns a fingerprint of everything that the planning of moves depends on, apart from the slots' current replicas.
  */
 function fingerprintOf(topology: Topology): string {
-  const members = topology.members.map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
+  const members = membersToPlace(topology).map(({ id, weight, rack, dataCentre }) => [id, weight, rack, dataCentre]);
   return JSON.stringify([topology.replicas, members, topology.scatter.width, [...topology.scatter.places]]);
 }
 

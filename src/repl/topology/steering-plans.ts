@@ -5,12 +5,12 @@
  * Requires: the feature `steering` is on.
  */
 
+import { membersToPlace } from '../../cluster/former-selves.ts';
 import { byMachine, storingMachines } from '../../cluster/machines.ts';
 import type { Member } from '../../cluster/member.ts';
-import { distinctReplicas } from '../../cluster/replicas.ts';
 import { placeOf, type Scatter } from '../../cluster/scatter.ts';
 import { rackName } from '../../cluster/share.ts';
-import { stretchesOf } from '../../cluster/slot-stretches.ts';
+import { ownersOf } from '../../cluster/slot-stretches.ts';
 import { type Layout, layoutText, type Position, positionOf, type Steering } from '../../cluster/steering.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { TopologyError, type TopologyPlan } from './topology-register.ts';
@@ -53,11 +53,30 @@ export function rearranging(change: LayoutChange): TopologyPlan {
         `a replication factor of ${replicas} needs as many ${units} with a weight, and there would be ${storing}`,
       );
     }
-    const { scatterWidth: width = topology.scatter.width } = change;
-    const mayInherit = width > 0 && storing > replicas && topology.features.includes('scatter-width');
-    const places = mayInherit ? placesAfter(topology, members) : topology.scatter.places;
-    return changesTo(topology, { replicas, scatter: { width, places } }, members);
+    return changesForLayout(topology, members, change);
   };
+}
+
+/** `members` has the new entry of each member of the document, in the same order. */
+export function changesForLayout(
+  topology: Topology,
+  members: readonly Member[],
+  { replicas = topology.replicas, scatterWidth: width = topology.scatter.width }: Partial<LayoutChange> = {},
+): TopologyChange[] {
+  const mayInherit = width > 0 && countStoring(members) > replicas && topology.features.includes('scatter-width');
+  const places = mayInherit ? placesAfter(topology, members) : topology.scatter.places;
+  return changesTo(topology, { replicas, scatter: { width, places } }, members);
+}
+
+/** Whether the plan would give a machine another's place, or set another width, if the feature `scatter-width` were on. */
+export function needsScatterFeature(plan: TopologyPlan, topology: Topology): boolean {
+  if (topology.features.includes('scatter-width')) return false;
+  return plan(withScatterFeature(topology)).some(({ kind }) => kind === 'set-scatter');
+}
+
+/** Returns the document as it would be with the feature, to see what a change would do then. */
+export function withScatterFeature(topology: Topology): Topology {
+  return { ...topology, features: [...topology.features, 'scatter-width'] };
 }
 
 /**
@@ -65,9 +84,9 @@ export function rearranging(change: LayoutChange): TopologyPlan {
  * slots of that machine, and no others move.
  */
 function placesAfter({ scatter, slots }: Topology, members: readonly Member[]): Scatter['places'] {
-  const owning = new Set(stretchesOf(slots).flatMap(({ entry }) => distinctReplicas(entry.replicas)));
+  const owning = ownersOf(slots);
   const owns = (shards: readonly Member[]): boolean => shards.some(({ id }) => owning.has(id));
-  const storing = storingMachines(members);
+  const storing = storingMachines(membersToPlace({ members, slots }));
   const places = new Map([...scatter.places].filter(([id]) => members.some((member) => member.id === id)));
   const taken = new Set(storing.map((machine) => placeOf(scatter, machine)));
   const newcomers = storing.filter(({ id, shards }) => !owns(shards) && !places.has(id));

@@ -5,6 +5,7 @@
 
 import type { Bus } from '../../cluster/bus.ts';
 import { type Feature, OWN_CAPABILITIES } from '../../schema/capabilities.ts';
+import type { MemberId } from '../../cluster/member.ts';
 import type { Topology, TopologyChange } from '../../cluster/topology.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { FeatureAgreement } from '../../keyspace/rows/features.ts';
@@ -37,20 +38,21 @@ export class TopologyFeatures implements FeatureAgreement {
     return this.options.keeper.topology?.features.includes(feature) === true;
   }
 
-  obstacle(feature: Feature): string | undefined {
+  /** The members in `replaced` are about to be removed and have no say, since this node may never have heard of them. */
+  obstacle(feature: Feature, replaced: readonly MemberId[] = []): string | undefined {
     const { topology, self } = this.options.keeper;
     if (this.has(feature)) return undefined;
     if (topology === undefined || self === 0) return 'this node is not a member of a cluster';
-    return this.obstacleIn(topology, feature);
+    return this.obstacleIn(without(topology, replaced), feature);
   }
 
-  async add(feature: Feature): Promise<void> {
+  async add(feature: Feature, replaced: readonly MemberId[] = []): Promise<void> {
     const { env, register, holds } = this.options;
-    const obstacle = this.obstacle(feature);
+    const obstacle = this.obstacle(feature, replaced);
     if (obstacle !== undefined) throw new TopologyError('refused', obstacle);
     const deadlineMs = monotonicMs(env.clock) + SWITCH_TIMEOUT_MS;
     await holds.exchange();
-    await register.change((topology) => this.plan(topology, feature), deadlineMs);
+    await register.change((topology) => this.plan(without(topology, replaced), feature), deadlineMs);
   }
 
   /**
@@ -85,6 +87,10 @@ export class TopologyFeatures implements FeatureAgreement {
     }
     return undefined;
   }
+}
+
+function without(topology: Topology, ids: readonly MemberId[]): Topology {
+  return ids.length === 0 ? topology : { ...topology, members: topology.members.filter(({ id }) => !ids.includes(id)) };
 }
 
 function notHeardFrom({ host, port }: { readonly host: string; readonly port: number }): string {

@@ -255,7 +255,9 @@ export class TopologyJoin {
     const reason = isMember ? undefined : await this.whyNoneJoins();
     if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     const machine = request.kind === 'shard' ? await this.machineForShard() : undefined;
-    const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity), machine);
+    const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity), machine, (id) =>
+      keeper.isHealthy(id),
+    );
     // If the node is already a member and its entry is unchanged, answer without changing the topology. The node may
     // have crashed while it joined, and a topology change might need the vote of that very node.
     let topology = must(keeper.topology, 'a member has a document');

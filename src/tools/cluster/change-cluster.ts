@@ -17,6 +17,7 @@ import { mapsIn } from '../status/node-facts.ts';
 import type { StatusParts } from '../status/run-status.ts';
 import { counted } from '../tool.ts';
 import { ClusterClient, type ClusterMember } from './cluster-client.ts';
+import { findNodes, type Nodes } from './named-nodes.ts';
 import { planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
 
 const POLL_MS = 500;
@@ -44,14 +45,6 @@ export interface ClusterRequest {
   readonly waits: boolean;
 }
 
-interface Nodes {
-  /** The added nodes or first shards, as they describe themselves. `joining` are those that are not members yet. */
-  readonly added: readonly ClusterMember[];
-  readonly joining: readonly ClusterMember[];
-  readonly drained: readonly ClusterMember[];
-  readonly changed: readonly ClusterMember[];
-}
-
 /** Rejects with an error for the operator. */
 export async function changeCluster(request: ClusterRequest, parts: StatusParts): Promise<void> {
   const cluster = new ClusterClient(parts, request.login);
@@ -67,6 +60,7 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
     return;
   }
 
+  for (const { id, address } of nodes.replaced) parts.print(`the cluster has already replaced ${id} at ${address}`);
   const additions = nodes.joining.flatMap(({ address, dataCentre, shards }) =>
     ['ADD', address, 'CENTRE', dataCentre].concat(shards > 1 ? ['SHARDS', String(shards)] : []),
   );
@@ -91,6 +85,7 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   }
   if (!request.removes) return;
   if (staying.length === 0) cluster.contacts = request.adding;
+  for (const node of nodes.replaced) await forget(cluster, node);
   for (const removed of groupBy(nodes.drained, ({ machine }) => machine).values()) {
     for (const node of removed) {
       const contact = node.isSelf && node.shards === 1 ? request.via : node.contact;
@@ -113,46 +108,18 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   }
 }
 
-async function findNodes(
-  cluster: ClusterClient,
-  members: readonly ClusterMember[],
-  { adding, draining, changing }: ClusterRequest,
-): Promise<Nodes> {
-  const added: ClusterMember[] = [];
-  const isMember = (node: ClusterMember): boolean => members.some(({ id }) => id === node.id);
-  for (const address of adding) {
-    const known = await cluster.membersAt(address);
-    const machine = known.find(({ isSelf }) => isSelf)?.machine;
-    const node = known.find(({ id }) => id === machine);
-    if (node === undefined) throw new Error(`${address} was removed from a cluster: start it with an empty dir`);
-    if (!isMember(node) && known.length > node.shards) throw new Error(`${address} is a member of another cluster`);
-    added.push(node);
-  }
-  // A new node may have taken over the address of the node that it replaces.
-  const old = members.filter(({ machine }) => !added.some((node) => node.machine === machine));
-  const named = (name: string): ClusterMember[] => {
-    const found = old.filter(({ id, address, machineContact }) => [id, address, machineContact].includes(name));
-    if (found.length === 0) throw new Error(`${name} is not a member; KV.MEMBERS lists their addresses and ids`);
-    if (found.some(({ machine }) => machine !== found[0]?.machine)) {
-      throw new Error(`several members have the address ${name}: name the node by its id`);
-    }
-    return found;
-  };
-  const joining = added.filter((node) => !isMember(node));
-  return { added, joining, drained: draining.flatMap(named), changed: changing.flatMap(named) };
-}
-
 /** Returns the arguments of KV.REBALANCE APPLY. */
 function changeWords(
   { replicas, scatterWidth, weight, rack }: ClusterRequest,
-  { added, drained, changed }: Nodes,
+  { added, joining, drained, replaced, changed }: Nodes,
   nameOf: (node: ClusterMember) => string,
 ): string[] {
   const words = replicas === undefined ? [] : ['REPLICAS', replicas];
   if (scatterWidth !== undefined) words.push('SCATTER-WIDTH', scatterWidth);
   for (const node of added) {
     // A replacement takes the weight of the old node, unless an earlier run of the command has drained that already.
-    const inherited = drained[0]?.weight || node.weight || 1;
+    const old = drained[0] ?? (joining.includes(node) ? replaced[0] : undefined);
+    const inherited = old?.weight || node.weight || 1;
     words.push('WEIGHT', nameOf(node), weight ?? String(inherited), 'RACK', nameOf(node), rack ?? node.rack);
   }
   for (const node of changed) {
@@ -265,7 +232,7 @@ async function statusOf(cluster: ClusterClient): Promise<RebalanceStatus> {
   return statusIn(await cluster.call(['KV.REBALANCE', 'STATUS']));
 }
 
-async function forget(cluster: ClusterClient, { id }: ClusterMember): Promise<void> {
+async function forget(cluster: ClusterClient, { id }: Pick<ClusterMember, 'id'>): Promise<void> {
   try {
     await cluster.call(['CLUSTER', 'FORGET', id]);
   } catch (error) {

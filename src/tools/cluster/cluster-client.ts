@@ -34,6 +34,17 @@ export interface ClusterMember {
   readonly isSelf: boolean;
 }
 
+/** An entry of KV.REBALANCE REPLACED. */
+export interface ReplacedMember {
+  readonly id: string;
+  readonly address: string;
+  readonly weight: number;
+  /** The id of the node that has taken its address, or '' if there is none. */
+  readonly successor: string;
+  readonly ageSeconds: number;
+  readonly isConfirmed: boolean;
+}
+
 /** The keys with acknowledged writes that only one node has, and whether that node still takes such writes. */
 export interface Undelivered {
   readonly keys: number;
@@ -76,6 +87,23 @@ export class ClusterClient {
     });
   }
 
+  /** Returns the members that the cluster has replaced by itself, oldest first, as far as this node can tell. */
+  async replacedAt(address: string): Promise<ReplacedMember[]> {
+    const reply = await this.callAt(address, ['KV.REBALANCE', 'REPLACED']).catch((error: unknown) => {
+      // Removing a node must stay possible while some slots lack a majority.
+      if (isTooNew(error) || (error instanceof RemoteError && error.message.startsWith('NOQUORUM'))) return [];
+      throw error;
+    });
+    return mapsIn(reply).map((fields) => ({
+      id: fields.get('id') ?? '',
+      address: fields.get('address') ?? '',
+      weight: numberIn(fields, 'weight'),
+      successor: fields.get('successor') ?? '',
+      ageSeconds: numberIn(fields, 'age-seconds'),
+      isConfirmed: fields.get('confirmed') === '1',
+    }));
+  }
+
   /**
    * Tells the member with this id that it is about to be removed. Returns undefined if it does not answer at the address.
    * Rejects if it replies with an error.
@@ -85,9 +113,7 @@ export class ClusterClient {
       // A new node may have taken over the address.
       if (String(await this.callAt(address, ['CLUSTER', 'MYID'])) !== id) return undefined;
       const keys = await this.callAt(address, ['KV.REBALANCE', 'LEAVE']).catch((error: unknown) => {
-        // A user who was set up for an earlier release may be allowed only the subcommands of that release.
-        if (error instanceof RemoteError && /^(?:ERR unknown (?:sub)?command|NOPERM)/.test(error.message))
-          return undefined;
+        if (isTooNew(error)) return undefined;
         throw error;
       });
       if (keys !== undefined) return { keys: Number(keys), takesMore: false };
@@ -144,4 +170,9 @@ export class ClusterClient {
       server.close();
     }
   }
+}
+
+/** Whether the node lacks the subcommand, or the user was set up for an earlier release and is allowed only those of that. */
+function isTooNew(error: unknown): boolean {
+  return error instanceof RemoteError && /^(?:ERR unknown (?:sub)?command|NOPERM)/.test(error.message);
 }

@@ -168,7 +168,7 @@ function ofNode(node: NodeFacts, { cluster, nodes }: ClusterFacts, asked: NodeFa
     return [
       problem(
         `${address} was restarted without its data and has a new id; the old id is still a member`,
-        `${clusterTool('remove', node.member?.id, asked)} removes it`,
+        `wait for the new node to replace it; if its log says that it cannot, ${clusterTool('remove', node.member?.id, asked)} removes it`,
       ),
     ];
   }

@@ -25,6 +25,7 @@ import { runnerModule } from '../runner.ts';
 import { shardReachModule } from '../shard-reach/module.ts';
 import { topologyModule } from '../topology/module.ts';
 import { CatchingUp } from './catching-up.ts';
+import { KnownSelves } from './known-selves.ts';
 
 /** How long a stopping node may take to finish the changes that it coordinates, and how often it checks. */
 const FINISH_TIMEOUT_MS = 1_000;
@@ -45,12 +46,16 @@ export const memberModule = defineClusterModule({
   },
   methods: [SWIM],
   create(kernel, needs) {
-    const { env, server, hooks, bus, peers, keeper, membership, boot } = kernel;
+    const { env, engine, server, hooks, bus, peers, keeper, membership, boot } = kernel;
     const { isRecovering } = needs.replica;
     const catchingUp = new CatchingUp();
+    const selves = new KnownSelves(engine, kernel.entry.identity);
+    if (keeper.topology !== undefined) selves.follow(keeper.topology, keeper.topology);
+    keeper.onTopology((next, previous) => selves.follow(next, previous));
     hooks.provide(SELF_DESCRIPTION, () => ({ isRecovering: isRecovering(), ports: needs.shardReach.reach.told() }));
     peers.hearBytes(SWIM, membership.onNotice);
     return {
+      selves,
       async start() {
         await kernel.listen();
         needs.rollback.rollCall.start();
@@ -68,6 +73,10 @@ export const memberModule = defineClusterModule({
       // because some slots lack a majority.
       whyNotReady() {
         if (keeper.self === 0) return 'the node is not a member of a cluster';
+        // An orchestrator sees one node at each address. If all are ready it stops one, though a replica is missing.
+        const former = keeper.topology && selves.countedIn(keeper.topology);
+        if (former !== undefined)
+          return `the node has yet to replace the member ${former.identity}, which had its address`;
         if (isRecovering()) return 'the node is recovering its keys from other replicas';
         if (bus.delays.isLogStuck) return 'the disk is much slower than those of the other nodes';
         const reason = catchingUp.whyBehind(must(server.cluster, 'a cluster is configured'), needs.repair.rowsToCopy());

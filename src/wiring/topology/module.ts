@@ -44,7 +44,8 @@ export const topologyModule = defineClusterModule({
     const { features } = server.keyspace;
     const holds = new DowngradeHolds({ peers, membership: kernel.membership, isHolding: () => features.isHeld });
     config.onChange('preserve-downgrade', () => holds.exchange());
-    hooks.provide(FEATURE_AGREEMENT, new TopologyFeatures({ env, keeper, register, bus, holds }));
+    const agreement = new TopologyFeatures({ env, keeper, register, bus, holds });
+    hooks.provide(FEATURE_AGREEMENT, agreement);
     features.onStored.listen((feature) => {
       if (features.isHeld)
         env.log.warn('this node stores a feature despite preserve-downgrade, because its cluster uses it', { feature });
@@ -86,6 +87,7 @@ export const topologyModule = defineClusterModule({
       register,
       centres,
       holds,
+      agreement,
       joining,
       stop() {
         joining.close();
