@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 import type { Machine } from '../node/machine.ts';
 import { longScenario, scenario } from '../node/scenario.ts';
+import { areReady } from '../node/sim-cluster.ts';
 import { linkMutants } from './mutants.ts';
 import { runScene, settingOf } from './scene.ts';
 import { addressOf, type Centre, fieldsOf, World } from './world.ts';
@@ -206,6 +207,28 @@ scenario('a forgotten centre stays out, and what it had sent to one peer spreads
   assert.deepEqual([await world.ask(b, 'GET', 'crdt:n'), await world.ask(b, 'EXISTS', 'crdt:cart')], ['1', 0]);
   await untilRefused(world, c, /has forgotten this one/);
   await assertRefused(world, a, `KV.LINK ADD c ${addressOf(c)}`, /was forgotten here/);
+});
+
+longScenario('a node of a linked cluster loses its disk, and replaces its former self', async (seed) => {
+  const { world, a, b } = await pair(seed, true);
+  // The link was given the address of the first machine.
+  const lost = a.machines[0] as Machine;
+  await world.insist(a, 'SADD', 'crdt:cart', 'sent');
+  await world.converge([a, b]);
+  world.cut(a, b);
+  await world.insist(a, 'SADD', 'crdt:cart', 'unsent');
+  await world.insist(b, 'SADD', 'crdt:cart', 'remote');
+  await restart(world, a, (machine) => machine.loseDisk());
+  world.network.mendAll();
+  await world.until('it is replaced', () => areReady(a.machines) && lost.node?.whyNotReady() === undefined);
+  await world.insist(a, 'SADD', 'crdt:cart', 'later');
+  await world.converge([a, b]);
+  await world.passFloor([a, b]);
+  for (const centre of [a, b]) {
+    const members = (await world.ask(centre, 'SMEMBERS', 'crdt:cart')) as string[];
+    assert.deepEqual(members.toSorted(), ['later', 'remote', 'sent', 'unsent']);
+  }
+  assert.deepEqual(world.violations, []);
 });
 
 // A cluster costs more than the other scenarios together.

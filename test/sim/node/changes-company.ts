@@ -110,6 +110,8 @@ export class ChangesCompany extends Company {
     const machines: Partial<Record<string, number>> = {
       shrink: 2,
       snapshot: 1,
+      lostDisk: 1,
+      twoLostDisks: 2,
       outage: 2 * mayLose,
       powerCut: mayLose,
     };

@@ -35,6 +35,7 @@ const VECTORS_CHANCE = 0.15;
 const CHANGES_CHANCE = 0.25;
 const ONE_SERVER_CHANCE = 0.2;
 const SPREAD_CHANCE = 0.3;
+const HEALING_CHANCE = 0.25;
 /** The share of the seeds with five nodes. */
 const GATHERING_CHANCE = 0.6;
 
@@ -84,8 +85,12 @@ export function drawCombination(seed: number): Partial<Swarm> {
   const companies = [...new Set([...drawn, ...(needsAccounts ? (['accounts'] as const) : [])])].filter(
     (name) => name !== 'cache' || !episodes.includes('minority'),
   );
+  if (new Prng(seed).split('spread').chance(SPREAD_CHANCE)) episodes.push('spread');
+  const healing = new Prng(seed).split('healing');
+  const heals = healing.chance(HEALING_CHANCE);
+  if (heals) episodes.push(healing.pick(['lostDisk', 'twoLostDisks']));
   return {
-    episodes: new Prng(seed).split('spread').chance(SPREAD_CHANCE) ? [...episodes, 'spread'] : episodes,
+    episodes,
     losesWrites,
     appendfsync: isDurable ? 'always' : 'everysec',
     companies,
@@ -110,6 +115,8 @@ export function drawCombination(seed: number): Partial<Swarm> {
     blobValueBytes: new Prng(seed).split('blob files').pick([undefined, undefined, undefined, 16, 100]),
     ingests: new Prng(seed).split('ingestion').chance(0.75),
     ...(gathers ? { gathers, tag: '' } : {}),
+    // A lost disk may have the only copy of a write below quorum.
+    ...(heals ? { sessions: 0, hintWriters: 0 } : {}),
     // The plain runs have these faults. Beside an episode they could destroy the last copy of a write.
     disk: noFaults(),
     joins: false,

@@ -5,14 +5,16 @@
  */
 
 import type { Node } from '../../../src/node/node.ts';
+import { FORMER_SILENCE_MS } from '../../../src/repl/topology/healing-core.ts';
 import { must } from '../../../src/util/assert.ts';
+import type { SimDisk } from '../disk.ts';
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { Backups } from './backups.ts';
 import type { Company } from './company.ts';
 import { keyName } from './client.ts';
 import { hasJournalFor, idOf, isSettled, memberOf, replicasOf, topologyOf, votesOnAll } from './inside.ts';
-import type { Machine, MachineWorld } from './machine.ts';
+import type { Ending, Machine, MachineWorld } from './machine.ts';
 import { calmNetwork } from './network-faults.ts';
 import type { Swarm } from './swarm.ts';
 import { ADMINISTERING, Talker, type TalkerWorld } from './talker.ts';
@@ -192,8 +194,7 @@ export class Episodes {
     }
     const nodes = (): (Node | undefined)[] => machines.map(({ node }) => node);
     await this.until(() => isSettled(nodes(), machines.length), 'the cluster does not grow again');
-    await this.order(survivor, ['KV.REBALANCE', 'APPLY', 'REPLICAS', String(swarm.replicas)]);
-    await this.until(() => isSettled(nodes(), machines.length), 'the slots do not get their replicas back');
+    await this.setReplicas(survivor, swarm.replicas);
   }
 
   /** Every member becomes a replica of every slot while the clients work, and then the added replicas are dropped. */
@@ -206,17 +207,7 @@ export class Episodes {
         () => member.node?.storage.engine.formats.request() === true,
         'the feature large-store stays off',
       );
-    for (const replicas of [machines.length, swarm.replicas]) {
-      await this.order(member, ['KV.REBALANCE', 'APPLY', 'REPLICAS', String(replicas)]);
-      await this.until(
-        () =>
-          isSettled(
-            machines.map(({ node }) => node),
-            machines.length,
-          ),
-        `the slots do not get ${replicas} replicas`,
-      );
-    }
+    for (const replicas of [machines.length, swarm.replicas]) await this.setReplicas(member, replicas);
   }
 
   /** The cluster is backed up while its clients work. The restored copy must show one moment, and all earlier writes. */
@@ -235,7 +226,93 @@ export class Episodes {
     copy.end('killed');
   }
 
+  /**
+   * A replica returns with an empty disk, and no operator helps. Its old disk may reappear in place of the new one, before or
+   * after the old member is gone. Once the machine is ready, any other may fail.
+   */
+  private async lostDisk([victim, witness, other]: Replicas): Promise<void> {
+    const { random } = this;
+    await this.recover('before a disk is lost');
+    const old = this.wipe(victim, random.pick(['killed', 'power cut after a flush']));
+    this.disturb();
+    const returns = random.pick(['never', 'early', 'late']);
+    if (returns === 'late') await this.untilHealed([victim]);
+    else await this.sleep(0, 1.5 * FORMER_SILENCE_MS);
+    if (returns === 'never') victim.end('killed');
+    else await this.bringBack(victim, old);
+    await this.untilHealed([victim]);
+    other.end('killed');
+    await this.expect(this.client, witness.name, ['SET', `{${this.tag}}healed`, 'yes'], 'OK');
+  }
+
+  /** Two replicas return with empty disks. With five replicas both are replaced. Otherwise none is, until an old disk is back. */
+  private async twoLostDisks(replicas: Replicas): Promise<void> {
+    const { machines, swarm } = this.world;
+    const witness = replicas[2];
+    await this.recover('before two disks are lost');
+    if (machines.length === 5 && this.random.chance(0.5)) {
+      await this.setReplicas(witness, 5);
+      const voters = must(topologyOf(witness.node as Node), 'a member').voters.current;
+      const bystander = machines.find(({ node }) => !voters.includes(memberOf(node as Node)));
+      const victims = [must(bystander, 'not all vote'), this.random.pick(machines.filter((it) => it !== bystander))];
+      for (const victim of victims) this.wipe(victim, 'killed');
+      await this.untilHealed(victims);
+      await this.setReplicas(witness, swarm.replicas);
+      return;
+    }
+    const victims = [replicas[0], replicas[1]] as const;
+    const old = this.wipe(victims[0], 'killed');
+    this.wipe(victims[1], 'killed');
+    await this.sleep(0, 2 * FORMER_SILENCE_MS);
+    if (victims.some(isReady)) this.world.violation('an empty node is ready, although its slots lack a majority');
+    victims[0].end('killed');
+    victims[0].mount(old);
+    await this.untilHealed(victims);
+  }
+
   // --- steps -------------------------------------------------------------------------------------------------------
+
+  /** Restarts the machine with an empty disk, and returns the old one. */
+  private wipe(machine: Machine, ending: Ending): SimDisk {
+    const { disk } = machine;
+    machine.end(ending);
+    machine.loseDisk();
+    machine.start();
+    return disk;
+  }
+
+  /** Runs the machine on its old disk. If that turns out to be no member any more, the machine gets its new disk again. */
+  private async bringBack(machine: Machine, old: SimDisk): Promise<void> {
+    const { disk } = machine;
+    machine.end('killed');
+    machine.mount(old);
+    const isOutside = (): boolean => machine.node !== undefined && memberOf(machine.node) === 0;
+    await this.calm(this.world.machines);
+    await this.until(() => isOutside() || this.isHealed([machine]), `the old disk of ${machine.name} finds no place`);
+    // The last change that the new disk proposed may still have been on its way.
+    await this.sleep(200, 2_000);
+    if (!isOutside()) return;
+    if (isReady(machine)) this.world.violation(`${machine.name} is ready on a disk that was replaced`);
+    machine.end('killed');
+    machine.mount(disk);
+  }
+
+  private isHealed(victims: readonly Machine[]): boolean {
+    const nodes = this.world.machines.map(({ node }) => node);
+    return victims.every(isReady) && isSettled(nodes, nodes.length);
+  }
+
+  private async untilHealed(victims: readonly Machine[]): Promise<void> {
+    await this.calm(this.world.machines);
+    await this.until(() => this.isHealed(victims), `${victims.map(({ name }) => name).join(' and ')} are not replaced`);
+  }
+
+  private async setReplicas(member: Machine, replicas: number): Promise<void> {
+    const { machines } = this.world;
+    await this.order(member, ['KV.REBALANCE', 'APPLY', 'REPLICAS', String(replicas)]);
+    const nodes = (): (Node | undefined)[] => machines.map(({ node }) => node);
+    await this.until(() => isSettled(nodes(), machines.length), `the slots do not get ${replicas} replicas`);
+  }
 
   /** Stops a node cleanly soon after its start, often while a node that it needs does not answer. */
   private async interrupt(machine: Machine, needed: Machine): Promise<void> {
@@ -352,4 +429,8 @@ export class Episodes {
   private sleep(minMs: number, maxMs: number): Promise<void> {
     return new Promise((resolve) => this.life.after(minMs + this.random.next() * (maxMs - minMs), resolve));
   }
+}
+
+function isReady({ node }: Machine): boolean {
+  return node !== undefined && node.whyNotReady() === undefined;
 }

@@ -250,6 +250,12 @@ export class Machine {
     this.disk = new SimDisk({ loop: this.world.loop, random: this.random.split(`disk of life ${this.lives}`) });
   }
 
+  /** Puts back a disk that the machine had before `loseDisk`. Requires: the process is down. */
+  mount(disk: SimDisk): void {
+    this.world.note(`${this.name} gets another of its disks back`);
+    this.disk = disk;
+  }
+
   /** A bit of some table is wrong from now on. */
   rot(): void {
     const tables = this.disk.paths.filter((path) => path.endsWith('.sst'));

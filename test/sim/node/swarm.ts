@@ -42,7 +42,17 @@ export type CompanyName =
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
-export type EpisodeName = 'outage' | 'powerCut' | 'snapshot' | 'stops' | 'minority' | 'shrink' | 'backup' | 'spread';
+export type EpisodeName =
+  | 'outage'
+  | 'powerCut'
+  | 'snapshot'
+  | 'stops'
+  | 'minority'
+  | 'shrink'
+  | 'backup'
+  | 'spread'
+  | 'lostDisk'
+  | 'twoLostDisks';
 
 /** The ways in which a single node or link fails, and `stalls`, which hits all: see failing-nodes.ts. */
 export const failures = [
