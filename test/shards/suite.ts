@@ -1,7 +1,7 @@
 /** `npm run check -- shards`: machines with shards as real processes, through the changes and faults of their life. */
 
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -150,6 +150,30 @@ test('one machine grows to three, outlives one of them, and has it replaced', as
   await untilSettled(fourth, 6);
   await first.kill();
   await checkKeys(fourth.port, KEYS);
+});
+
+test('a machine that has lost all its directories, or that of one shard, takes its own place', async (context) => {
+  const first = await machineFor(context, 2, { flags: ['--cluster-enabled', 'yes'] });
+  const flags = ['--join', addressOf(first)];
+  const second = await machineFor(context, 2, { flags });
+  const [directory, port, metricsPort] = [scratch(), await freePorts(2), await freePort()];
+  const options = { directory, port, flags: [...flags, '--metrics-port', String(metricsPort)] };
+  let third = await machineFor(context, 2, options);
+  await untilSettled(first, 6);
+  await writeKeys(first.port, KEYS);
+  for (const lost of [directory, join(directory, 'shards', '1')]) {
+    await third.kill();
+    await until('its shards have ended', async () =>
+      /cluster_slots_short_of_replicas:16384/.test(String(await call(first.port, 'CLUSTER', 'INFO'))),
+    );
+    for (const name of readdirSync(lost)) rmSync(join(lost, name), { recursive: true });
+    const machine = (third = await machineFor(context, 2, options));
+    await until('it is ready', async () => (await fetch(`http://127.0.0.1:${metricsPort}/ready`)).ok);
+    assert.equal(await storedKeys(machine), KEYS);
+    await untilSettled(first, 6);
+  }
+  await second.kill();
+  await checkKeys(third.port, KEYS);
 });
 
 test('a machine with keys does not join another cluster', async (context) => {

@@ -1,6 +1,7 @@
 /** The features that an operator uses. They work on the data that the application's stops have left. */
 
 import assert from 'node:assert/strict';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ConsoleClient } from '../console/console-client.ts';
 import { startMachine } from '../support/machine-process.ts';
@@ -9,7 +10,7 @@ import { succeeds } from '../support/run-tool.ts';
 import { ArchiverProcess, momentNow } from '../support/archiver-process.ts';
 import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
-import { eventually } from '../support/until.ts';
+import { eventually, until } from '../support/until.ts';
 import { CLIENT_TLS, type Stops, type Tour } from './tour.ts';
 
 const SAMPLE = `
@@ -172,5 +173,19 @@ export const OPERATOR_STOPS: Stops = {
     await succeeds('cluster', 'add', added.address, '--via', cluster.node(0).address);
     await cluster.settleAll();
     await tour.soon(SAMPLE, await tour.connect(added));
+  },
+
+  async 'a lost disk'(tour) {
+    const { cluster } = tour;
+    // One of two nodes is no majority.
+    if (cluster.nodes.length < 3) return;
+    const last = cluster.nodes.length - 1;
+    const { directory } = cluster.node(last);
+    await cluster.node(last).kill();
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
+    const node = await cluster.restart(last, { flags: cluster.joining(0) });
+    await until('it has replaced its former self', async () => node.output.includes('replaced a dead member'));
+    await cluster.settleAll();
+    await tour.soon(SAMPLE, await tour.connect(node));
   },
 };
