@@ -1,9 +1,13 @@
 /** Makes one node or link at a time fail, and lets it recover before the next one does. */
 
+import { distinctReplicas } from '../../../src/cluster/replicas.ts';
+import type { Topology } from '../../../src/cluster/topology.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { must } from '../../../src/util/assert.ts';
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import type { Company } from './company.ts';
-import { clusterOf, memberOf, replicasOf, topologyOf, votesOnAll } from './inside.ts';
+import { clusterOf, memberOf, rowOf, topologyOf, votesOnAll } from './inside.ts';
 import type { Ending, Machine } from './machine.ts';
 import { isLinkFailure, type Outage } from './one-failure.ts';
 import { BACKLOG, BACKLOG_LENGTH } from './services-company.ts';
@@ -31,6 +35,8 @@ export class FailingNodes {
   private readonly world: FailingWorld;
   private readonly random: Prng;
   private readonly life: Life;
+  /** How often the backlog's slot has begun to move to each machine. */
+  private readonly arrivals = new Map<Machine, number>();
 
   /** Each function returns once it has removed its fault. */
   private readonly faults: Readonly<Record<FailureName, (victim: Machine) => Promise<void>>> = {
@@ -120,9 +126,7 @@ export class FailingNodes {
 
   async run(names: readonly FailureName[]): Promise<void> {
     const { world } = this;
-    const firstReplicas = world.machines.filter(
-      ({ node }) => node !== undefined && replicasOf(node, BACKLOG).includes(memberOf(node)),
-    );
+    for (const machine of world.machines) this.countArrivals(machine);
     for (const name of names) {
       for (const company of world.companies) company.prolong();
       await this.sleep(400, 700);
@@ -136,19 +140,32 @@ export class FailingNodes {
       await this.until(() => isReady(victim), `${victim.name} does not become ready after ${name}`);
       await this.sleep(SETTLING_MS, SETTLING_MS);
       if (!isLinkFailure(name)) world.targets.push(victim.name);
-      if (!world.swarm.joins) this.checkCopies(name, firstReplicas);
+      if (!world.swarm.joins) this.checkCopies(name);
       if (name !== 'none') this.outages.push({ name, victim: victim.name, startMs, endMs, recoveredMs: this.nowMs });
     }
   }
 
+  private countArrivals(machine: Machine): void {
+    const { node } = machine;
+    if (node === undefined) return;
+    const slot = slotOfRow(rowOf(BACKLOG));
+    const isReplicaIn = (topology: Topology | undefined): boolean =>
+      topology !== undefined &&
+      distinctReplicas(must(topology.slots[slot], 'a slot').replicas).includes(memberOf(node));
+    clusterOf(node)?.keeper.onTopology((next, previous) => {
+      if (isReplicaIn(next) && !isReplicaIn(previous))
+        this.arrivals.set(machine, 1 + (this.arrivals.get(machine) ?? 0));
+    });
+  }
+
   /**
    * A replica that is behind must fetch only what it lacks. One that has restarted may not know what it has applied last.
-   * Gathering may move the slot to another node, which then needs one whole copy.
+   * A node needs one whole copy each time that gathering moves the slot to it.
    */
-  private checkCopies(failure: FailureName, firstReplicas: readonly Machine[]): void {
+  private checkCopies(failure: FailureName): void {
     for (const machine of this.world.machines) {
       const { name, node, lives } = machine;
-      const needed = firstReplicas.includes(machine) ? 0 : BACKLOG_LENGTH;
+      const needed = BACKLOG_LENGTH * (this.arrivals.get(machine) ?? 0);
       const copied = (node && clusterOf(node)?.copies.counts.elementsCopied) ?? 0;
       if (lives === 1 && copied >= needed + BACKLOG_LENGTH / 2)
         this.world.violation(`${name} has copied ${copied} elements after ${failure}`);
