@@ -46,9 +46,9 @@ function usersOf(view: View, server: Server): Map<string, AclUser> {
   }
   const standard = found.get(DEFAULT_USER) as AclUser;
   if (standard.hasOwnPassword) return found;
-  const password = server.config.get('requirepass');
-  standard.apply('resetpass', users.names);
-  standard.apply(password === '' ? 'nopass' : `>${bytesOfText(password).toString('latin1')}`, users.names);
+  const passwords = server.config.secrets('requirepass');
+  standard.apply(passwords.length === 0 ? 'nopass' : 'resetpass', users.names);
+  for (const password of passwords) standard.apply(`>${bytesOfText(password).toString('latin1')}`, users.names);
   return found;
 }
 

@@ -25,7 +25,7 @@ const OWN_PASSWORD =
   'were set through ACL; change them with ACL SETUSER default resetpass >password';
 
 function isPassword(option: string): boolean {
-  return option.toLowerCase() === 'requirepass';
+  return ['requirepass', 'requirepass-previous'].includes(option.toLowerCase());
 }
 
 async function set(_view: View, args: Args, context: ServerContext): Promise<Reply> {

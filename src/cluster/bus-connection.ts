@@ -27,6 +27,7 @@ import {
   type HelloSelf,
   type Judgement,
   type Refused,
+  type Secrets,
 } from './hello.ts';
 import { endLoan } from '../util/loans.ts';
 
@@ -39,6 +40,8 @@ export interface ConnectionHost {
   readonly writer: FrameWriter;
   hello(): HelloSelf;
   randomBytes(length: number): Uint8Array;
+  /** Returns the one of `secrets` that is to be proven to this peer. */
+  secretFor(peer: HelloPeer, secrets: Secrets): string;
   /** Decides whether to connect to this peer. If it returns `later`, the owner must call the link's `decide`. */
   judge(connection: BusConnection, peer: HelloPeer): Judgement;
   /** Called when the handshake is done. The owner must `give` the link to its peer. */
@@ -86,7 +89,13 @@ export class BusConnection implements StreamEvents {
     this.sinceMs = options.openedMs;
     const nonce = host.randomBytes(NONCE_BYTES);
     this.told = host.hello();
-    this.handshake = new Handshake({ role, self: this.told, nonce, judge: (peer) => host.judge(this, peer) });
+    this.handshake = new Handshake({
+      role,
+      self: this.told,
+      nonce,
+      judge: (peer) => host.judge(this, peer),
+      choose: (peer) => host.secretFor(peer, this.told.secrets),
+    });
     if (role === 'caller') this.say(this.handshake.begin());
   }
 
@@ -112,6 +121,11 @@ export class BusConnection implements StreamEvents {
   /** What the other side sent in its HELLO, whether or not it has been authenticated yet. */
   get claimed(): HelloPeer | undefined {
     return this.handshake.claimed;
+  }
+
+  /** The secret that this node proves on this connection. */
+  get secret(): string {
+    return this.handshake.secret;
   }
 
   get isSameMachine(): boolean {

@@ -14,6 +14,9 @@
  * there are two processes. The newcomer is then refused and told whether it is the younger one, which must exit
  * (`foundDuplicate`). So the older process survives even if some nodes have connected to each.
  *
+ * While the cluster secret is being changed, a node may know only one of this node's two. If it refuses the first, it
+ * is dialled again at once with the other, so that the waiting messages do not fail.
+ *
  * Invariants:
  * - An address is dialled once at a time. The attempt succeeds or is reported as failed within CALL_MS of listening
  *   time (bus-silence.ts).
@@ -33,7 +36,15 @@ import type { BusPeer } from './bus-peer.ts';
 import { type Feature, missingFeature } from '../schema/capabilities.ts';
 import { busMethod } from './bus-method.ts';
 import { type FrameWriter, priority } from './frame.ts';
-import { refusal, type HelloPeer, type HelloSelf, type Judgement, type Refusal, type Refused } from './hello.ts';
+import {
+  refusal,
+  type HelloPeer,
+  type HelloSelf,
+  type Judgement,
+  type Refusal,
+  type Refused,
+  type Secrets,
+} from './hello.ts';
 import type { NodeName } from './swim-message.ts';
 
 /** The timeout for dialling and the handshake. It allows three round trips around the world and a lost packet. */
@@ -74,6 +85,8 @@ interface Call {
   connection: BusConnection | undefined;
   /** The node at the address, if it refused because the pair has, or is about to have, another connection. */
   found: NodeName | undefined;
+  /** Whether the address was dialled again, in order to prove the other secret. */
+  isRepeated: boolean;
 }
 
 /** Another running process with this node's identity. */
@@ -150,6 +163,8 @@ export class BusMeeting implements ConnectionHost {
   private readonly reasons = new Map<string, string>();
   /** Why each node was refused. A reason is logged only when it changes, since some dial several times a second. */
   private readonly refusals = new Map<NodeName, string>();
+  /** The secret that each node has refused last. */
+  private readonly refusedSecrets = new Map<NodeName, string>();
   private readonly life = new Lifetime();
 
   constructor(options: {
@@ -229,18 +244,30 @@ export class BusMeeting implements ConnectionHost {
     if (running !== undefined) return running;
     if (parseHostPort(address) === undefined || this.life.isOver || this.calls.size >= MAX_CALLS) return undefined;
     const startedMs = this.host.listeningMs();
-    const call: Call = { address, startedMs, peers: new Set(), waiting: [], connection: undefined, found: undefined };
+    const call: Call = {
+      address,
+      startedMs,
+      peers: new Set(),
+      waiting: [],
+      connection: undefined,
+      found: undefined,
+      isRepeated: false,
+    };
     this.calls.set(address, call);
-    this.dial(address, {
+    this.connect(call);
+    return call;
+  }
+
+  private connect(call: Call): void {
+    this.dial(call.address, {
       onOpen: (socket) => {
-        if (this.calls.get(address) !== call) return undefined;
+        if (this.calls.get(call.address) !== call) return undefined;
         call.connection = this.begin(socket, 'caller');
         this.callOf.set(call.connection, call);
         return call.connection.stream.carrier;
       },
       onFail: (error) => this.failed(call, error.message),
     });
-    return call;
   }
 
   /** Opens a socket to a node's address. It is closed again if `onOpen` returns undefined. */
@@ -341,6 +368,10 @@ export class BusMeeting implements ConnectionHost {
     return this.random.bytes(length);
   }
 
+  secretFor({ identity }: HelloPeer, secrets: Secrets): string {
+    return secrets.find((secret) => secret !== this.refusedSecrets.get(identity)) ?? secrets[0];
+  }
+
   judge(connection: BusConnection, hello: HelloPeer): Judgement {
     const untrusted = this.host.checkCredentials(connection);
     if (untrusted !== undefined) return untrusted;
@@ -398,6 +429,7 @@ export class BusMeeting implements ConnectionHost {
       if (peer?.isUp === true) this.reached(call, peer);
       return;
     }
+    if (code === refusal.SECRET && byPeer && this.triesOtherSecret(connection, call)) return;
     this.counters.handshakesFailed++;
     const isRivalled = code === refusal.OLDER_LIFE || code === refusal.YOUNGER_LIFE;
     if (isRivalled && byPeer && refused.isProven) {
@@ -420,6 +452,20 @@ export class BusMeeting implements ConnectionHost {
       reason,
       byPeer,
     });
+  }
+
+  /** Notes that the peer has refused the connection's secret. Returns whether the call goes on with another. */
+  private triesOtherSecret(connection: BusConnection, call: Call | undefined): boolean {
+    const { claimed, role, secret, told } = connection;
+    if (claimed === undefined || role !== 'caller' || told.secrets.length === 1) return false;
+    if (this.refusedSecrets.size >= MAX_PEERS) this.refusedSecrets.clear();
+    this.refusedSecrets.set(claimed.identity, secret);
+    if (call === undefined || call.isRepeated) return false;
+    this.callOf.delete(connection);
+    call.connection = undefined;
+    call.isRepeated = true;
+    this.connect(call);
+    return true;
   }
 
   ended(connection: BusConnection, reason: string): void {

@@ -45,7 +45,7 @@ import { BusQueue } from './bus-queue.ts';
 import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from '../schema/capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
-import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal } from './hello.ts';
+import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal, type Secrets } from './hello.ts';
 import type { LogProgress } from './log-timing.ts';
 import { PeerDelays } from './peer-delays.ts';
 import type { NodeName } from './swim-message.ts';
@@ -68,8 +68,8 @@ export interface BusOptions {
   readonly identity: NodeName;
   /** The `host:busPort` at which other nodes reach this one. It is sent in HELLO. */
   readonly address: string;
-  /** The cluster secret, which nodes prove to each other in the handshake. Empty if there is none. */
-  readonly secret: string;
+  /** Returns the cluster secret, which is empty if there is none, and while it is being changed also the previous one. */
+  secrets(): Secrets;
   /** What the shards of this node's machine prove to each other instead (hello.ts). */
   readonly machineSecret?: string | undefined;
   /** If set, connections use mutual TLS. Otherwise they are not encrypted. */
@@ -600,9 +600,9 @@ export class Bus {
   }
 
   private hello(): HelloSelf {
-    const { identity, address, secret, machineSecret, capabilities = OWN_CAPABILITIES } = this.options;
-    const clusterId = this.options.clusterId();
-    return { identity, address, secret, machineSecret, capabilities, clusterId, instance: this.instance };
+    const { identity, address, machineSecret, capabilities = OWN_CAPABILITIES } = this.options;
+    const [clusterId, secrets] = [this.options.clusterId(), this.options.secrets()];
+    return { identity, address, secrets, machineSecret, capabilities, clusterId, instance: this.instance };
   }
 
   private alias(address: string, name: NodeName): void {

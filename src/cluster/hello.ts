@@ -31,6 +31,9 @@
  * The shards of a machine may share a *machine secret*, of which the machine tag is a hash. Two nodes with the same tag
  * prove that secret instead of the cluster's, so a shard can tell its own machine from other processes.
  *
+ * While the cluster secret is being changed, a node has two. The caller chooses one (bus-meeting.ts). The called side
+ * accepts either, and both then keep to that one for the life of the connection.
+ *
  * The caller proves first, so that connecting to a node yields nothing against which to guess the secret. The nonces
  * prevent replay, and the roles keep a proof from being reflected to its sender. Later traffic is neither encrypted nor
  * signed unless TLS is used. A refusal that makes a node exit (OLDER_LIFE, LOST) counts only if it has a valid proof.
@@ -91,6 +94,8 @@ export interface Refused extends Refusal {
 /** A refusal, or undefined to accept the peer. `later` postpones the decision until `decide` is called. */
 export type Judgement = Refusal | undefined | 'later';
 
+export type Secrets = readonly [string, ...string[]];
+
 /** What a node says about itself. */
 export interface HelloSelf {
   readonly identity: NodeName;
@@ -101,7 +106,8 @@ export interface HelloSelf {
    * value (see `newInstance`).
    */
   readonly instance: Uint8Array;
-  readonly secret: string;
+  /** The valid cluster secrets, the present one first. */
+  readonly secrets: Secrets;
   /** A random text that only the shards of this node's machine know. */
   readonly machineSecret?: string | undefined;
   /** If absent or empty, the HELLO has no such field. */
@@ -166,12 +172,23 @@ export class Handshake {
   private peer: HelloPeer | undefined = undefined;
   /** Set if both sides have the same machine tag. */
   private machineSecret: string | undefined = undefined;
+  private readonly choose: (peer: HelloPeer) => string;
+  /** The secret of this connection's proofs. */
+  secret: string;
 
   /**
    * `judge` is called when the peer is known, right before this node's proof is sent (on the called side, after the
-   * peer's proof was checked).
+   * peer's proof was checked). `choose` returns the cluster secret that a caller proves, by default the present one.
    */
-  constructor(options: { role: HandshakeRole; self: HelloSelf; nonce: Uint8Array; judge(peer: HelloPeer): Judgement }) {
+  constructor(options: {
+    role: HandshakeRole;
+    self: HelloSelf;
+    nonce: Uint8Array;
+    judge(peer: HelloPeer): Judgement;
+    choose?(peer: HelloPeer): string;
+  }) {
+    [this.secret] = options.self.secrets;
+    this.choose = (peer) => options.choose?.(peer) ?? this.secret;
     this.role = options.role;
     this.self = options.self;
     this.own = encodeHello(options.self, options.nonce);
@@ -239,6 +256,7 @@ export class Handshake {
     }
     const { identity, address, clusterId, instance, capabilities } = hello;
     this.peer = { identity, address, clusterId, instance, version, ...(capabilities && { capabilities }) };
+    this.secret = this.machineSecret ?? this.choose(this.peer);
     if (this.role === 'called') return { send: this.begin() };
     return this.decide(this.judge(this.peer));
   }
@@ -254,10 +272,11 @@ export class Handshake {
   }
 
   private takeProof(payload: Uint8Array, peer: HelloPeer): HandshakeStep {
-    const expected = this.proofOf(this.othersRole);
-    if (payload.length !== PROOF_BYTES || !timingSafeEqual(payload, expected)) {
+    const secret = this.secretIn(payload);
+    if (secret === undefined) {
       return refuse({ code: refusal.SECRET, reason: 'the two nodes have different cluster secrets' });
     }
+    this.secret = secret;
     if (this.role === 'caller') return { met: peer };
     return this.decide(this.judge(peer));
   }
@@ -266,25 +285,27 @@ export class Handshake {
     const reader = new ByteReader(payload);
     const refused = { code: reader.u8(), reason: reader.text() };
     const proof = reader.raw(reader.left);
-    const isProven =
-      proof.length === PROOF_BYTES &&
-      this.others !== undefined &&
-      timingSafeEqual(proof, this.proofOf(this.othersRole, encodeRefusal(refused)));
+    const isProven = this.others !== undefined && this.secretIn(proof, encodeRefusal(refused)) !== undefined;
     return { ...refused, byPeer: true, isProven };
+  }
+
+  /** Returns the secret with which the other side has made this proof, or undefined if it is not a valid one. */
+  private secretIn(proof: Uint8Array, covered?: Uint8Array): string | undefined {
+    if (proof.length !== PROOF_BYTES) return undefined;
+    const valid = this.role === 'caller' || this.isSameMachine ? [this.secret] : this.self.secrets;
+    return valid.find((secret) => timingSafeEqual(proof, this.proofOf(this.othersRole, covered, secret)));
   }
 
   private proof(): HelloMessage {
     return { method: helloStep.PROOF, payload: this.proofOf(this.role) };
   }
 
-  private proofOf(role: HandshakeRole, covered?: Uint8Array): Uint8Array {
+  private proofOf(role: HandshakeRole, covered?: Uint8Array, secret = this.secret): Uint8Array {
     const others = this.others ?? this.own;
     const [caller, called] = this.role === 'caller' ? [this.own, others] : [others, this.own];
     const said = new ByteWriter().text(`kvorum ${role}`).block(caller).block(called);
     if (covered !== undefined) said.block(covered);
-    return createHmac('sha256', this.machineSecret ?? this.self.secret)
-      .update(said.written())
-      .digest();
+    return createHmac('sha256', secret).update(said.written()).digest();
   }
 }
 

@@ -169,13 +169,14 @@ export const clusterOptions = {
   ),
   'cluster-secret': text({
     initial: '',
-    change: 'start',
     summary: 'shared secret with which nodes authenticate each other; required beyond loopback; empty: masterauth',
   }),
+  'cluster-secret-previous': text({ initial: '', summary: 'also valid while cluster-secret is being changed' }),
   'link-secret': text({
     initial: '',
     summary: 'shared secret with which linked centres authenticate each other; empty: no links',
   }),
+  'link-secret-previous': text({ initial: '', summary: 'also valid while link-secret is being changed' }),
   'link-tls': yesNo({
     initial: false,
     summary: 'connect to linked centres with TLS, and accept their connections only at tls-port',

@@ -49,9 +49,12 @@ const PROTECTED = new Set(['dir', 'dbfilename']);
 /** Directives whose values no error and no log shows. */
 const SECRET = new Set([
   'requirepass',
+  'requirepass-previous',
   'masterauth',
   'cluster-secret',
+  'cluster-secret-previous',
   'link-secret',
+  'link-secret-previous',
   'user',
   'tls-key-file-pass',
   'tls-client-key-file-pass',
@@ -145,6 +148,12 @@ export class Config {
   /** Returns the value as it was configured, before `narrow`. */
   given<Name extends OptionName>(name: Name): OptionValue<Name> {
     return this.current.get(name) as Values[Name];
+  }
+
+  /** Returns the valid values of a password or secret, the present one first. There are none if that one is empty. */
+  secrets(name: 'requirepass' | 'link-secret'): string[] {
+    const [present, previous] = [this.get(name), this.get(`${name}-previous`)];
+    return present === '' ? [] : [...new Set([present, previous || present])];
   }
 
   /**

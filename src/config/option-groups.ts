@@ -25,6 +25,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'bind',
       'port',
       'requirepass',
+      'requirepass-previous',
       'protected-mode',
       'aclfile',
       'acl-keyspace-commands',

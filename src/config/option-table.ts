@@ -195,6 +195,7 @@ export const options = {
   maxclients: integer({ initial: 10_000, min: 1, max: 2 ** 32 - 1, summary: 'maximum number of client connections' }),
   'protected-mode': yesNo({ initial: true, summary: 'serve only loopback clients while no password is set' }),
   requirepass: text({ initial: '', summary: 'password of the user "default"' }),
+  'requirepass-previous': text({ initial: '', summary: 'also valid while requirepass is being changed' }),
   'proto-max-bulk-len': memory({ initial: 512 * MIB, min: MIB, summary: 'maximum size of one argument of a command' }),
   'client-query-buffer-limit': memory({ initial: GIB, min: MIB, summary: 'maximum unprocessed input of one client' }),
   'client-output-buffer-limit': words<OutputBufferLimits>({

@@ -32,7 +32,9 @@ export function followConfig(server: ConfiguredServer): void {
   config.follow('preserve-downgrade', (isHeld) => {
     server.keyspace.features.isHeld = isHeld;
   });
-  config.follow('requirepass', (password) => server.users.setPassword(password));
+  for (const name of ['requirepass', 'requirepass-previous'] as const) {
+    config.follow(name, () => server.users.followPasswords());
+  }
   for (const [log, threshold, length] of [
     [server.slowlog, 'slowlog-log-slower-than', 'slowlog-max-len'],
     [server.largeRequests, 'commandlog-request-larger-than', 'commandlog-large-request-max-len'],

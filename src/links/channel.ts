@@ -9,7 +9,7 @@ import { type Env, monotonicMs, type Timer, type TlsIdentity } from '../env/env.
 import { RemoteError, type RemoteReply, RemoteServer } from '../migration/remote-server.ts';
 import { EMPTY, textOf } from '../util/bytes.ts';
 import { Refusal } from './messages.ts';
-import { LINK_PROTOCOL, NONCE_BYTES, SessionKey } from './session-key.ts';
+import { LINK_PROTOCOL, NONCE_BYTES, OTHER_SECRET, SessionKey } from './session-key.ts';
 
 const CONNECT_MS = 2_000;
 
@@ -22,7 +22,8 @@ export const answerKind = { DONE: 0, REFUSED: 1, FAILED: 2 } as const;
 export interface ChannelOptions {
   readonly env: Env;
   readonly address: HostPort;
-  readonly secret: string;
+  /** The values of `link-secret`, in the order in which they are tried. */
+  readonly secrets: readonly string[];
   readonly tls: TlsIdentity | undefined;
 }
 
@@ -36,9 +37,11 @@ export class Channel {
   private heardMs = 0;
   private isSilent = false;
 
-  /** Connects, and proves the secret. Rejects with an error for the operator. */
-  static async open({ env, address, secret, tls }: ChannelOptions): Promise<Channel> {
-    if (secret === '') throw new Refusal('link-secret is not set on this node');
+  /** Connects, and proves a secret. Rejects with an error for the operator. */
+  static async open(options: ChannelOptions): Promise<Channel> {
+    const { env, address, tls } = options;
+    const [secret, ...others] = options.secrets;
+    if (secret === undefined) throw new Refusal('link-secret is not set on this node');
     const login = { user: '', password: '', connectMs: CONNECT_MS, ...(tls === undefined ? {} : { tls }) };
     const channel = new Channel(env, await RemoteServer.open(env.network, { ...address, ...login }));
     try {
@@ -51,6 +54,9 @@ export class Channel {
       return channel;
     } catch (error) {
       channel.close();
+      if (others.length > 0 && error instanceof Refusal && error.message.endsWith(OTHER_SECRET)) {
+        return await Channel.open({ ...options, secrets: others });
+      }
       throw error;
     }
   }

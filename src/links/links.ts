@@ -96,7 +96,7 @@ export class Links implements LinkControl {
       rows,
       unsent,
       dial: async (address) =>
-        await Channel.open({ env, address, secret: config.get('link-secret'), tls: options.tls() }),
+        await Channel.open({ env, address, secrets: config.secrets('link-secret'), tls: options.tls() }),
       secure: () => this.secure(),
     };
     this.receiver = new Receiver(this.deps);

@@ -24,7 +24,7 @@ import {
   type RowsCall,
   writeGreeting,
 } from './messages.ts';
-import { LINK_PROTOCOL, NONCE_BYTES, SessionKey } from './session-key.ts';
+import { LINK_PROTOCOL, NONCE_BYTES, OTHER_SECRET, SessionKey } from './session-key.ts';
 import { answerForCentre, encodeDifferences, readQuestion } from './trees.ts';
 
 /** A sender stays below this many unanswered calls (sender.ts). */
@@ -34,7 +34,9 @@ const OTHER_CENTRE =
   'another centre answers at that address. If the linked one has lost its data, use KV.LINK FORGET and add it again';
 
 interface Session {
-  readonly key: SessionKey;
+  key: SessionKey;
+  /** The key of `link-secret-previous`, which the caller may prove instead. */
+  readonly previous: SessionKey | undefined;
   isProven: boolean;
   /** The caller, once its greeting has been accepted. */
   peer: CentreId | undefined;
@@ -56,17 +58,25 @@ export class Receiver {
   /** Returns this side's nonce. Throws `CommandError`. */
   hello(client: Client, version: string, callerNonce: Uint8Array): Uint8Array {
     const { config, env } = this.deps.server;
-    const secret = config.get('link-secret');
     if (version !== LINK_PROTOCOL || callerNonce.length !== NONCE_BYTES) {
       throw new CommandError('ERR unknown version of the protocol between centres');
     }
-    if (secret === '') throw new CommandError('ERR link-secret is not set on this node');
+    const calledNonce = env.random.bytes(NONCE_BYTES);
+    const [key, previous] = config
+      .secrets('link-secret')
+      .map((secret) => new SessionKey({ secret, callerNonce, calledNonce, isCaller: false }));
+    if (key === undefined) throw new CommandError('ERR link-secret is not set on this node');
     if (config.get('link-tls') && !client.connection.portKind.isTls) {
       throw new CommandError('ERR link-tls is set, so links must use tls-port');
     }
-    const calledNonce = env.random.bytes(NONCE_BYTES);
-    const key = new SessionKey({ secret, callerNonce, calledNonce, isCaller: false });
-    this.sessions.set(client, { key, isProven: false, peer: undefined, calls: 0, answered: Promise.resolve() });
+    this.sessions.set(client, {
+      key,
+      previous,
+      isProven: false,
+      peer: undefined,
+      calls: 0,
+      answered: Promise.resolve(),
+    });
     return calledNonce;
   }
 
@@ -74,6 +84,7 @@ export class Receiver {
   prove(client: Client, proof: Uint8Array): void {
     const session = this.sessions.get(client);
     if (session === undefined) throw new CommandError('ERR KV.LINK HELLO must come first');
+    if (!session.isProven && session.previous?.fits(proof) === true) session.key = session.previous;
     this.open(client, session, proof);
     session.isProven = true;
     // This lifts the limits on the size of requests. The client still may not run commands without AUTH.
@@ -111,7 +122,7 @@ export class Receiver {
       if (!(error instanceof DamagedError)) throw error;
       this.sessions.delete(client);
       client.connection.closeAfterReply();
-      throw new CommandError('ERR the two centres have different values of link-secret');
+      throw new CommandError(`ERR ${OTHER_SECRET}`);
     }
   }
 

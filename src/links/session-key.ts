@@ -13,6 +13,8 @@
  * The caller proves the secret first, so a stranger who connects learns nothing with which to guess it. The first
  * answer proves it for the other side. A message that was changed, replayed or dropped breaks the next seal. Messages
  * are not encrypted; that is what `link-tls` is for.
+ *
+ * While the secret is being changed, the called side accepts either value, and a refused caller connects again with its other one.
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto';
@@ -21,6 +23,7 @@ import { concatBytes } from '../util/bytes.ts';
 
 export const LINK_PROTOCOL = '1';
 export const NONCE_BYTES = 16;
+export const OTHER_SECRET = 'the two centres have different values of link-secret';
 const SEAL_BYTES = 32;
 
 export class SessionKey {
@@ -38,14 +41,18 @@ export class SessionKey {
     return concatBytes(this.sealOf(this.isCaller, this.sealed++, message), message);
   }
 
+  /** Whether this is the other side's next message. */
+  fits(sealed: Uint8Array): boolean {
+    const expected = this.sealOf(!this.isCaller, this.opened, sealed.subarray(SEAL_BYTES));
+    return sealed.length >= SEAL_BYTES && timingSafeEqual(sealed.subarray(0, SEAL_BYTES), expected);
+  }
+
   /** Returns a view of the message. Throws `DamagedError` unless it is the other side's next one. */
   open(sealed: Uint8Array): Uint8Array {
-    const message = sealed.subarray(SEAL_BYTES);
-    const expected = this.sealOf(!this.isCaller, this.opened++, message);
-    if (sealed.length < SEAL_BYTES || !timingSafeEqual(sealed.subarray(0, SEAL_BYTES), expected)) {
-      throw new DamagedError('a message between centres does not match link-secret');
-    }
-    return message;
+    const isNext = this.fits(sealed);
+    this.opened++;
+    if (!isNext) throw new DamagedError('a message between centres does not match link-secret');
+    return sealed.subarray(SEAL_BYTES);
   }
 
   private sealOf(isFromCaller: boolean, number: number, message: Uint8Array): Uint8Array {

@@ -1,6 +1,6 @@
 /**
- * Protects a bus that has no cluster secret. A member may read and write every key without logging in, so such a bus
- * must not be a way around the passwords and permissions of clients.
+ * Decides who may use the bus. A member may read and write every key without logging in, so a bus that has no cluster
+ * secret must not be a way around the passwords and permissions of clients.
  *
  * ```
  * refused   anything but its own shards, by a machine that restricts its clients and is not meant for a cluster
@@ -10,8 +10,9 @@
  */
 
 import type { Applicant } from '../cluster/bus-meeting.ts';
-import { type Refusal, refusal } from '../cluster/hello.ts';
+import { type Refusal, refusal, type Secrets } from '../cluster/hello.ts';
 import { byMachine } from '../cluster/machines.ts';
+import { OptionError } from '../config/option.ts';
 import type { Timer } from '../env/env.ts';
 import { DEFAULT_USER } from '../dispatch/acl/acl-users.ts';
 import type { Server } from '../dispatch/server-state.ts';
@@ -47,8 +48,9 @@ const WARNINGS: Readonly<Record<Exclude<BusExposure, 'none'>, string>> = {
 
 export class BusAccess {
   private readonly server: Server;
-  /** Whether peers have a secret, or a certificate of an authority, that clients lack. It cannot change at run time. */
-  private readonly isAuthenticated: boolean;
+  /** It may be `masterauth`, whose later changes do not concern the bus. */
+  private readonly firstSecret: string;
+  private readonly hasOwnAuthority: boolean;
   private readonly isTls: boolean;
   private checks: Timer | undefined = undefined;
   private logged: BusExposure = 'none';
@@ -57,7 +59,22 @@ export class BusAccess {
     const { config } = server;
     this.server = server;
     this.isTls = isBusTls(config);
-    this.isAuthenticated = secretOf(config) !== '' || (this.isTls && config.get('tls-cluster-ca-cert-file') !== '');
+    this.firstSecret = secretOf(config);
+    this.hasOwnAuthority = this.isTls && config.get('tls-cluster-ca-cert-file') !== '';
+    const wasGiven = config.given('cluster-secret') !== '';
+    config.onChange('cluster-secret', () => {
+      if (wasGiven && config.given('cluster-secret') === '') throw new OptionError('removing it needs a restart');
+    });
+  }
+
+  /** Returns the secrets with which a new connection may be authenticated. */
+  secrets(): Secrets {
+    const { config } = this.server;
+    const [present, previous] = [
+      config.get('cluster-secret') || this.firstSecret,
+      config.get('cluster-secret-previous'),
+    ];
+    return previous === '' || previous === present ? [present] : [present, previous];
   }
 
   /** Returns why this peer may not connect, or undefined if it may. */
@@ -94,6 +111,11 @@ export class BusAccess {
     const exposure = this.exposure();
     if (exposure !== this.logged && exposure !== 'none') this.server.env.log.warn(WARNINGS[exposure]);
     this.logged = exposure;
+  }
+
+  /** Whether peers have a secret, or a certificate of an authority, that clients lack. */
+  private get isAuthenticated(): boolean {
+    return this.hasOwnAuthority || this.secrets()[0] !== '';
   }
 
   /** Other machines may have joined before there was a password. They must still be able to connect. */

@@ -8,7 +8,7 @@ import { Membership } from '../cluster/membership.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import type { Timer, TlsIdentity } from '../env/env.ts';
 import { listenOnAll } from '../kernel/binding.ts';
-import { checkBinding, entryOf, secretOf, busPortOf } from '../kernel/cluster-config.ts';
+import { checkBinding, entryOf, busPortOf } from '../kernel/cluster-config.ts';
 import { type Kernel, type ClusterBase, SELF_DESCRIPTION } from '../kernel/kernel.ts';
 import { busTls, isBusTls, followCertificates } from '../kernel/tls.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
@@ -68,7 +68,7 @@ export class NodeCluster {
       env,
       identity: identity.nodeId,
       address: this.address,
-      secret: secretOf(config),
+      secrets: () => this.access.secrets(),
       machineSecret: server.machine.shard?.machineSecret,
       checkCredentials: (applicant) => this.access.refusalOf(applicant),
       ...busTls(config, env.disk),

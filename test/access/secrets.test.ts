@@ -33,6 +33,7 @@ test('every spelling of a secret argument is hidden, and nothing else', () => {
 
 test('a server and its shards show no secret', async (context) => {
   const names = ['requirepass', 'masterauth', 'cluster-secret', 'link-secret', 'tls-key-file-pass'];
+  names.push('requirepass-previous', 'cluster-secret-previous', 'link-secret-previous');
   const flags = [...names.flatMap((name) => [`--${name}`, 'hush']), '--user', 'app', 'on', '>hush'];
   const machine = await machineFor(context, 2, { flags: [...flags, '--loglevel', 'debug'] });
   for (const pid of [machine.pid, ...shardProcesses(machine).values()]) {

@@ -10,7 +10,7 @@ const bus = new Bus({
   env: createNodeEnv({ log: quiet }),
   identity: 'b'.repeat(40),
   address: '127.0.0.1:1',
-  secret: 'bench',
+  secrets: () => ['bench'],
   clusterId: () => 'bench',
   beforeFlush: () => undefined,
 });

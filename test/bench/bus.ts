@@ -43,7 +43,7 @@ function newBus(env: Env | (Omit<Env, 'network'> & { network: Network }), name: 
     env,
     identity: name.repeat(40),
     address: '127.0.0.1:1',
-    secret: 'bench',
+    secrets: () => ['bench'],
     clusterId: () => 'bench',
     beforeFlush: () => undefined,
   });

@@ -11,7 +11,7 @@ const bus = new Bus({
   env: createNodeEnv({ log: quiet }),
   identity: name,
   address: `127.0.0.1:${port}`,
-  secret: 'sockets',
+  secrets: () => ['sockets'],
   clusterId: () => 'sockets',
   beforeFlush: () => undefined,
 });

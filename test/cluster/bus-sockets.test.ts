@@ -27,7 +27,7 @@ async function newBus(
     env: createNodeEnv({ log: quiet }),
     identity: name,
     address: `${name}.example:1`,
-    secret: options.secret ?? 'sockets',
+    secrets: () => [options.secret ?? 'sockets'],
     ...(options.tls === undefined ? {} : { tls: options.tls }),
     clusterId: () => 'sockets',
     beforeFlush: () => undefined,

@@ -15,6 +15,7 @@ export const PORT = 17_001;
 
 export interface TownNodeOptions {
   readonly secret?: string;
+  readonly previous?: readonly string[];
   readonly clusterId?: string;
   readonly hasSpareReplica?: boolean;
   /** Where it is, if not at the address of its name. */
@@ -56,7 +57,7 @@ export class TownNode {
       env: testEnv({ ...this.machine.env, log: { ...silent, warn: (message: string) => this.warnings.push(message) } }),
       identity: name,
       address: `${host}:${PORT}`,
-      secret: options.secret ?? '',
+      secrets: () => [options.secret ?? '', ...(options.previous ?? [])],
       ...(options.capabilities && { capabilities: new Set(options.capabilities) }),
       onDuplicate: (duplicate) => this.duplicates.push(duplicate),
       clusterId: () => this.clusterId,

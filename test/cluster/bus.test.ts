@@ -138,6 +138,36 @@ void test('different secrets never meet; the same one does', async () => {
   assert.ok(must(a.bus.metrics()['handshakes_failed'], 'a metric') > 0);
 });
 
+void test('the first message arrives while the secret is being changed, whichever side dials', async () => {
+  const changing = { secret: 'new', previous: ['old'] };
+  for (const [secret, isKnown] of [
+    ['old', true],
+    ['new', true],
+    ['other', false],
+  ] as const) {
+    for (const [caller, called] of [
+      [changing, { secret }],
+      [{ secret }, changing],
+    ]) {
+      const town = new Town(5);
+      const [a, b] = [await town.start('a', caller), await town.start('b', called)];
+      a.askAt(`b:${PORT}`, 'at b');
+      await town.pass(3_000);
+      assert.equal(b.came.length, Number(isKnown), JSON.stringify([caller, called]));
+      assert.equal(a.bus.metrics()['handshakes_failed'], Number(!isKnown));
+    }
+  }
+});
+
+void test('a copy learns that it is one while the secret is being changed', async () => {
+  const town = new Town(33);
+  await town.pair({ secret: 'new', previous: ['old'] });
+  const copy = await town.start('b', { host: 'copy', secret: 'old' });
+  copy.bus.know('a', `a:${PORT}`);
+  await town.pass(2_000);
+  assert.equal(copy.duplicates[0]?.isOlder, true);
+});
+
 void test('another cluster: nothing passes but JOIN, until both belong to the same', async () => {
   const town = new Town(6);
   const a = await town.start('a', { clusterId: 'one' });

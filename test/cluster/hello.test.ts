@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { must } from '../../src/util/assert.ts';
 import { DamagedError } from '../../src/util/byte-cursor.ts';
 import {
+  decodeResume,
   Handshake,
   helloStep,
   INSTANCE_BYTES,
@@ -22,6 +23,7 @@ import {
 
 interface SideOptions {
   readonly secret?: string;
+  readonly previous?: readonly string[];
   readonly machineSecret?: string;
   readonly clusterId?: string;
   readonly versions?: { lowest: number; highest: number };
@@ -37,7 +39,7 @@ function side(role: HandshakeRole, options: SideOptions = {}): Handshake {
     address: `${name}:1`,
     clusterId: options.clusterId,
     instance: new Uint8Array(INSTANCE_BYTES).fill(name.charCodeAt(0)),
-    secret: options.secret ?? 'secret',
+    secrets: [options.secret ?? 'secret', ...(options.previous ?? [])],
     machineSecret: options.machineSecret,
     ...(options.capabilities && { capabilities: options.capabilities }),
     ...(options.versions === undefined ? {} : { versions: options.versions }),
@@ -222,6 +224,14 @@ void test('what a later version writes behind a HELLO is no hindrance', () => {
   assert.equal(outcome(meet(side('caller', own), side('called', own), longer).called), `refused ${refusal.SECRET}`);
   const step = side('called').take(longer(side('caller', own).begin(), 0));
   assert.equal(step.send?.method, helloStep.HELLO);
+});
+
+test('a connection keeps the secret that its caller has proven, also to resume', () => {
+  const [caller, called] = [side('caller', { secret: 'old' }), side('called', { secret: 'new', previous: ['old'] })];
+  assert.ok(meet(caller, called).caller.at(-1)?.met);
+  const offer = { turn: 1, received: 2 };
+  assert.ok(called.isAuthentic(decodeResume(caller.resume(offer).payload)));
+  assert.ok(caller.isAuthentic(decodeResume(called.resume(offer).payload)));
 });
 
 test('shards of one machine prove their machine secret, and use the cluster secret with others', () => {

@@ -50,7 +50,7 @@ function firstPorts(config: Config): Record<'cluster-port' | 'cluster-shard-port
   };
 }
 
-/** Turns the configuration of a machine into that of one of its shards. `secret` is the one for the bus. */
+/** Turns the configuration of a machine into that of one of its shards. `secret` is the one for the bus, unless `cluster-secret` is set. */
 export function narrowToShard(
   config: Config,
   { index, count }: Pick<MachineShard, 'index' | 'count'>,
@@ -66,7 +66,7 @@ export function narrowToShard(
   config.narrow('cluster-announce-shard-port', own);
   config.narrow('cluster-announce-shard-tls-port', own);
   config.narrow('cluster-enabled', () => true);
-  config.narrow('cluster-secret', () => secret);
+  config.narrow('cluster-secret', (given) => given || secret);
   if (index === 0) return;
   const first = { host: localHostOf(config), port: config.get('port'), busPort: ports['cluster-port'] };
   config.narrow('join', () => [first]);

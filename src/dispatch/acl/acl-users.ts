@@ -76,14 +76,15 @@ export class AclUsers {
     return this.users.get(name);
   }
 
-  /** Sets the password of `default`. */
-  setPassword(password: string): void {
+  /** Gives `default` the passwords of the configuration. */
+  followPasswords(): void {
     const user = this.users.get(DEFAULT_USER);
     // Before the table of commands is complete there are no users.
     if (user === undefined || user.hasOwnPassword) return;
+    const passwords = this.server.config.secrets('requirepass');
     user.passwords.clear();
-    user.isOpen = password === '';
-    if (password !== '') user.passwords.add(passwordHash(bytesOfText(password)));
+    user.isOpen = passwords.length === 0;
+    for (const password of passwords) user.passwords.add(passwordHash(bytesOfText(password)));
   }
 
   /** The user with this name and password. Returns undefined if there is none, or it is off. */
@@ -184,7 +185,7 @@ export class AclUsers {
       users.set(user.name, user);
     }
     this.users = users;
-    this.setPassword(this.server.config.get('requirepass'));
+    this.followPasswords();
     if (wasTentative) this.askForPasswords();
     this.followClients();
     if (stamp === 0 || this.hasReadStored) return;

@@ -43,6 +43,23 @@ async function restart(world: World, centre: Centre, meanwhile: (machine: Machin
   await world.until('it serves', () => machine.node !== undefined);
 }
 
+scenario('a link works while its secret is being changed, and then refuses the old one', async (seed) => {
+  const world = new World(seed);
+  const a = await world.open('a');
+  const b = await world.open('b', { directives: { 'link-secret': 'new', 'link-secret-previous': 'simulated' } });
+  await world.link(b, a);
+  for (const centre of [a, b]) await world.insist(centre, 'INCR', 'crdt:count');
+  await world.converge([a, b]);
+  for (const centre of [a, b]) assert.equal(await world.ask(centre, 'GET', 'crdt:count'), '2');
+  await world.insist(b, 'CONFIG', 'SET', 'link-secret-previous', '');
+  await restart(world, a, () => undefined);
+  await untilRefused(world, a, /different values of link-secret/);
+  await world.insist(a, 'CONFIG', 'SET', 'link-secret', 'new');
+  await world.insist(a, 'INCR', 'crdt:count');
+  await world.converge([a, b]);
+  assert.equal(await world.ask(b, 'GET', 'crdt:count'), '3');
+});
+
 scenario('a link needs the same secret and policies, and then forbids flushes', async (seed) => {
   const world = new World(seed);
   const a = await world.open('a');

@@ -75,7 +75,15 @@ export class MemberCluster extends LargeCluster {
     const made: { keeper?: TopologyKeeper } = {};
     const epoch = (): number => made.keeper?.epoch ?? 0;
     const clusterId = (): string | undefined => made.keeper?.clusterId;
-    const bus = new Bus({ env, identity, address, secret: 'simulated', clusterId, epoch, beforeFlush: () => {} });
+    const bus = new Bus({
+      env,
+      identity,
+      address,
+      secrets: () => ['simulated'],
+      clusterId,
+      epoch,
+      beforeFlush: () => {},
+    });
     const ports = { plain: 6379, tls: 0, shard: 11_379, shardTls: 0 };
     const about = () => ({ epoch: epoch(), version: '0.0.0', digest: OWN_DIGEST, ports });
     const membership = await Membership.open({ env, bus, values, identity, address, about });
