@@ -3,12 +3,9 @@
  * command as the image's user, each time with an IP address, a host name and a volume of its own.
  */
 
-import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { commandOf, instructions, textOf } from './containerfile.ts';
 import { CHECKOUT, eventually, run, Sandbox } from './sandbox.ts';
-
-export const CONTAINERFILE = join(CHECKOUT, 'packaging/container/Containerfile');
 
 export interface Container {
   /** The host name, which also names the volume. */
@@ -17,27 +14,6 @@ export interface Container {
   readonly args: readonly string[];
   /** The contents of the files in /etc/kvorum/conf.d, by name. */
   readonly files: Readonly<Record<string, string>>;
-}
-
-/** The instructions of the Containerfile's last stage, as pairs of a keyword and its text. */
-const instructions = (
-  readFileSync(CONTAINERFILE, 'utf8')
-    .split(/^FROM .*$/m)
-    .at(-1) ?? ''
-)
-  .replaceAll('\\\n', '')
-  .split('\n')
-  .flatMap((line) => {
-    const [, keyword, text] = /^([A-Z]+) (.*)$/.exec(line) ?? [];
-    return keyword === undefined || text === undefined ? [] : [{ keyword, text }];
-  });
-
-function textOf(keyword: string): string {
-  return instructions.find((instruction) => instruction.keyword === keyword)?.text ?? assert.fail(`no ${keyword}`);
-}
-
-function commandOf(keyword: string): string[] {
-  return JSON.parse(textOf(keyword).replace(/^[^[]*/, '')) as string[];
 }
 
 /** $1 is the host name, $2 the last byte of the address, and $3 the user. The other parameters are the command. */
@@ -88,11 +64,6 @@ export class ContainerHost {
       ip address add 10.77.0.1/24 dev bridge0
       ip link set bridge0 up`);
     return new ContainerHost(sandbox);
-  }
-
-  /** The address that the next container will get. No address is used twice. */
-  get nextAddress(): string {
-    return `10.77.0.${this.lastAddress + 1}`;
   }
 
   async start({ name, args, files }: Container): Promise<void> {

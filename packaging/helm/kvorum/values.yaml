@@ -1,4 +1,4 @@
-# The number of pods. Before you lower it, remove the nodes with the highest numbers from the cluster.
+# The number of pods. If you lower it, a Job first removes the surplus nodes from the cluster, and deletes their volume claims.
 nodes: 3
 
 # The number of copies of each key. It is read when the cluster is founded.
@@ -17,14 +17,39 @@ auth:
   # is generated at the first install and kept by upgrades. Set both if you only render the chart, as Argo CD does.
   password: ''
   clusterSecret: ''
-  # Instead of both: a Secret whose key "secrets.conf" has the directives requirepass and cluster-secret.
+  # While you change them: the values before, which stay valid. docs/install.md has the steps.
+  previousPassword: ''
+  previousClusterSecret: ''
+  # Instead of all these: a Secret whose key "secrets.conf" has the directives requirepass and cluster-secret.
   existingSecret: ''
+
+# The nodes act as one Redis, which applications that use the Service need; see docs/load-balancers.md. Redis Cluster
+# clients must then connect to the port 11379 of the pods.
+emulateStandalone: false
+
+# The processes in each pod, or "auto" for one for each core. To return to one process, set 1.
+shards: null
+
+# It opens the port 26379, and implies emulateStandalone. With TLS, Sentinel clients use the port 6379 instead.
+sentinel:
+  enabled: false
+  masterName: mymaster
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. Clients and nodes then use only TLS, at the same
+  # ports. The certificate must be valid for servers and for clients. Renewing it needs no restart.
+  existingSecret: ''
+  # Whether clients need a certificate of the same authority.
+  authClients: false
 
 # Further directives, in the syntax of redis.conf. A change restarts the pods one by one.
 config: ''
 
 storage:
+  # If you raise it, the updater grows the volumes. Their class must allow that.
   size: 20Gi
+  # If you only render the chart, as Argo CD does, put the size of the first install here before you raise "size".
+  firstSize: ''
   # The default is the Kubernetes cluster's default class.
   className: ''
 
@@ -46,7 +71,8 @@ zones:
 onePodPerMachine: true
 
 # The updater replaces outdated pods one at a time, and never while another pod is down. It may read and evict the pods of
-# this release. Without it, a change takes effect only in the pods that you evict.
+# this release, and grow their volumes. Turning it off also turns off the Job that runs before an upgrade, so the chart needs no
+# roles. You must then evict pods, grow volumes, remove nodes and stop archiving yourself.
 updater:
   enabled: true
   resources:
@@ -56,10 +82,59 @@ updater:
     limits:
       memory: 256Mi
 
+# The updater stops the next pod only when the others have been ready for this long.
+minReadySeconds: 30
+
+backup:
+  # Where backups and the archive go: s3://BUCKET/FOLDER, or else the folder "kvorum" in a volume claim. Several pods mount the claim.
+  bucket: ''
+  existingClaim: ''
+  # When to take a snapshot, in the syntax of cron, and how many to keep. Empty: never, and all.
+  schedule: ''
+  keep: 14
+  # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID; or an account with a role for the bucket.
+  envSecret: ''
+  serviceAccountName: ''
+  # A Secret whose key "key" encrypts the backups.
+  encryptionSecret: ''
+  # Further flags of "kvorum backup", and those of "kvorum restore", such as [--at, latest].
+  flags: []
+  restoreFlags: []
+
+# It archives every write in the place that "backup" names, so that any moment can be restored.
+archiver:
+  enabled: false
+  keep: 7d
+
+# The pods that back up, archive, restore and remove nodes.
+tools:
+  # A Secret with the keys "user" and "password". By default they log in as "default", with the password of "auth".
+  existingSecret: ''
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+
+# These need the Prometheus Operator.
+monitoring:
+  serviceMonitor: false
+  # The alerts of monitoring/alerts.yml cover all clusters that Prometheus scrapes, so one release is enough.
+  alerts: false
+  # The labels by which your Prometheus selects both.
+  labels: {}
+
+# It admits only the release's own pods to the bus. The lists are peers as in a NetworkPolicy's "from".
+networkPolicy:
+  enabled: false
+  # The default is every pod of the namespace.
+  clients: []
+  # Who may read the metrics. The default is every pod of every namespace.
+  monitors: []
+
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 
-# For example, to mount the certificates that "config" names.
+# For the nodes, for example to mount files that "config" names.
 extraVolumes: []
 extraVolumeMounts: []

@@ -13,4 +13,10 @@ stringData:
   secrets.conf: |
     requirepass {{ quote $password }}
     cluster-secret {{ quote $clusterSecret }}
+    {{- with .Values.auth.previousPassword }}
+    requirepass-previous {{ quote . }}
+    {{- end }}
+    {{- with .Values.auth.previousClusterSecret }}
+    cluster-secret-previous {{ quote . }}
+    {{- end }}
 {{- end }}

@@ -6,8 +6,14 @@ metadata:
   labels: {{- include "kvorum.labels" . | nindent 4 }}
 spec:
   selector: {{- include "kvorum.selector" . | nindent 4 }}
+  # A worker can lose or repeat a job if only one of its connections closes, so all of them go to one pod.
+  sessionAffinity: ClientIP
+  sessionAffinityConfig: { clientIP: { timeoutSeconds: 86400 } }
   ports:
     - { name: redis, port: 6379, targetPort: redis }
+    {{- if include "kvorum.hasSentinelPort" . }}
+    - { name: sentinel, port: 26379, targetPort: sentinel }
+    {{- end }}
 ---
 # Gives each pod its DNS name. A pod needs the name before it is ready, in order to join.
 apiVersion: v1

@@ -1,3 +1,9 @@
+{{- $firstSize := .Values.storage.firstSize | default .Values.storage.size }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvorum.name" .) }}
+{{- $firstSize = (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+{{- end }}
+{{- $extraPaths := list }}
+{{- range .Values.extraVolumeMounts }}{{ $extraPaths = append $extraPaths .mountPath }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,7 +18,7 @@ spec:
   # removes the default that Kubernetes has added to a StatefulSet with rolling updates.
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   # The updater stops the next pod only when the others have been ready for this long.
-  minReadySeconds: 30
+  minReadySeconds: {{ .Values.minReadySeconds | default 30 }}
   selector:
     matchLabels: {{- include "kvorum.selector" . | nindent 6 }}
   template:
@@ -20,22 +26,13 @@ spec:
       labels: {{- include "kvorum.labels" . | nindent 8 }}
       annotations:
         # The list of seeds is left out, so that adding a pod does not restart the others.
-        checksum/config: {{ print .Values.config (toJson .Values.auth) | sha256sum | quote }}
+        checksum/config: {{ print (include "kvorum.directives" .) (toJson .Values.auth) | sha256sum | quote }}
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: pod-config,scratch-files
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       automountServiceAccountToken: false
-      enableServiceLinks: false
       terminationGracePeriodSeconds: 120
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "kvorum.pod" . | nindent 6 }}
       topologySpreadConstraints:
         - topologyKey: {{ .Values.zones.label }}
           maxSkew: 1
@@ -50,10 +47,18 @@ spec:
               labelSelector:
                 matchLabels: {{- include "kvorum.selector" . | nindent 18 }}
       {{- end }}
+      initContainers:
+        # It runs again after a restart of the machine, and must then keep the first copy.
+        - name: copy-directives
+          {{- include "kvorum.container" . | nindent 10 }}
+          command: [sh, -ec, 'cd /pod; [ -e directives ] || { cp /shared/directives draft; mv draft directives; }']
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: shared-config, mountPath: /shared, readOnly: true }
+            - { name: pod-config, mountPath: /pod }
       containers:
         - name: kvorum
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "kvorum.container" . | nindent 10 }}
           # A node's identity is in its volume, and the others find it by name, so its IP address may change.
           args:
             - /etc/kvorum/kvorum.conf
@@ -75,6 +80,9 @@ spec:
             - { name: shard, containerPort: 11379 }
             - { name: bus, containerPort: 16379 }
             - { name: metrics, containerPort: 9121 }
+            {{- if include "kvorum.hasSentinelPort" . }}
+            - { name: sentinel, containerPort: 26379 }
+            {{- end }}
           # The port opens after the write-ahead log has been replayed, or an RDB file imported.
           startupProbe:
             httpGet: { path: /live, port: metrics }
@@ -86,18 +94,23 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 12
+          # The Service sends new clients to a pod that hangs or has lost the others until this has failed.
           readinessProbe:
             httpGet: { path: /ready, port: metrics }
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 5
+            failureThreshold: 2
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: config, mountPath: /etc/kvorum/conf.d, readOnly: true }
+            - { name: pod-config, mountPath: /etc/kvorum/pod, readOnly: true }
+            {{- if not (has "/tmp" $extraPaths) }}
+            - { name: scratch-files, mountPath: /tmp }
+            {{- end }}
+            {{- if (.Values.tls).existingSecret }}
+            - { name: node-certificates, mountPath: /etc/kvorum/certificates, readOnly: true }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
@@ -105,9 +118,16 @@ spec:
             sources:
               - configMap:
                   name: {{ include "kvorum.name" . }}
+                  items: [{ key: cluster.conf, path: cluster.conf }, { key: include, path: values.conf }]
               - secret:
                   name: {{ .Values.auth.existingSecret | default (include "kvorum.name" .) }}
                   items: [{ key: secrets.conf, path: secrets.conf }]
+        - { name: shared-config, configMap: { name: {{ include "kvorum.name" . }} } }
+        - { name: pod-config, emptyDir: {} }
+        - { name: scratch-files, emptyDir: {} }
+        {{- with (.Values.tls).existingSecret }}
+        - { name: node-certificates, secret: { secretName: {{ quote . }} } }
+        {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata:
@@ -119,4 +139,5 @@ spec:
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            # Kubernetes refuses a change of this size, so the updater grows the claims instead.
+            storage: {{ $firstSize }}

@@ -1,13 +1,12 @@
-{{- /* "helm upgrade --reuse-values" from a chart without an updater has no such section. */}}
-{{- $updater := .Values.updater | default (dict "enabled" true "resources" dict) }}
-{{- if $updater.enabled }}
+{{- if include "kvorum.hasUpdater" . }}
 {{- $name := printf "%s-updater" (include "kvorum.name" .) }}
-{{- $account := "/var/run/secrets/kubernetes.io/serviceaccount" }}
 {{- $pods := list }}
+{{- $claims := list }}
 {{- range until (int .Values.nodes) }}
 {{- $pods = append $pods (printf "%s-%d" (include "kvorum.name" $) .) }}
+{{- $claims = append $claims (printf "data-%s" (last $pods)) }}
 {{- end }}
-# Replaces outdated pods one at a time; files/updater.mjs says why Kubernetes cannot.
+# Replaces outdated pods one at a time, and grows their volumes; files/updater.mjs says why Kubernetes cannot.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -21,49 +20,24 @@ spec:
     metadata:
       labels: {{- include "kvorum.updaterSelector" . | nindent 8 }}
       annotations:
-        checksum/program: {{ .Files.Get "files/updater.mjs" | sha256sum | quote }}
+        checksum/program: {{ include "kvorum.programs" . | sha256sum | quote }}
     spec:
       serviceAccountName: {{ $name }}
-      enableServiceLinks: false
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "kvorum.pod" . | nindent 6 }}
       containers:
         - name: updater
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [node, /updater/updater.mjs]
+          {{- include "kvorum.container" . | nindent 10 }}
+          command: [node, /programs/updater.mjs]
           args:
-            - https://kubernetes.default.svc
-            - {{ $account }}/token
-            - {{ .Release.Namespace | quote }}
-            - {{ include "kvorum.name" . }}
+            {{- include "kvorum.apiArguments" . | nindent 12 }}
+            - {{ .Values.storage.size | quote }}
           env:
-            - { name: NODE_EXTRA_CA_CERTS, value: {{ $account }}/ca.crt }
-          resources: {{ toJson $updater.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
+            - {{ include "kvorum.apiAuthority" . }}
+          resources: {{ toJson ((.Values.updater).resources | default dict) }}
           volumeMounts:
-            - { name: program, mountPath: /updater, readOnly: true }
+            - { name: programs, mountPath: /programs, readOnly: true }
       volumes:
-        - name: program
-          configMap: { name: {{ $name }} }
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  labels: {{- include "kvorum.updaterSelector" . | nindent 4 }}
-data:
-  updater.mjs: {{ .Files.Get "files/updater.mjs" | quote }}
+        - { name: programs, configMap: { name: {{ include "kvorum.name" . }}-programs } }
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -81,6 +55,7 @@ rules:
   - { apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ include "kvorum.name" . }}] }
   - { apiGroups: [''], resources: [pods], verbs: [get], resourceNames: {{ toJson $pods }} }
   - { apiGroups: [''], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }} }
+  - { apiGroups: [''], resources: [persistentvolumeclaims], verbs: [get, patch], resourceNames: {{ toJson $claims }} }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
