@@ -243,6 +243,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     runs: ['--cuts 1'],
     needs: ['network namespaces', 'qemu', 'busybox', 'cloud kernel'],
   }),
+  kubernetes: program({
+    about: "the manual's commands for the Helm chart, on a real control plane and under load",
+    path: 'test/kubernetes/main',
+    lane: 'alone',
+    runs: [''],
+    needs: ['network namespaces', 'iptables', 'kubernetes', 'helm', 'etcd', 'coredns', 'git history'],
+  }),
   absence: program({
     about: 'a node that was down catches up',
     path: 'test/nemesis/absence',
@@ -351,7 +358,8 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       programStep('alone', 'test/packages/npm-package'),
       programStep('alone', 'test/packages/node-versions', 'micromamba', 'tar'),
       programStep('alone', 'test/packages/debian', 'network namespaces', 'debhelper', 'systemd', 'git history'),
-      programStep('alone', 'test/packages/containers', 'network namespaces', 'helm', 'docker-compose'),
+      programStep('alone', 'test/packages/containers', 'network namespaces', 'docker-compose'),
+      programStep('alone', 'test/packages/chart', 'helm', 'promtool', 'git history'),
     ],
   },
 };

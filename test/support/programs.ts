@@ -62,6 +62,9 @@ const PROBES = {
   /** It installs other versions of Node.js from conda-forge. */
   micromamba: { command: ['micromamba', '--version'], isForSuites: true },
   helm: { command: ['helm', 'version'], isForSuites: true },
+  /** From conda-forge's packages kubernetes-server and coredns. */
+  kubernetes: { command: ['kube-apiserver', '--version'], isForSuites: true },
+  coredns: { command: ['coredns', '-version'], isForSuites: true },
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },
   weed: { command: ['weed', 'version'], isForSuites: true },

@@ -28,9 +28,9 @@ export class S3Store {
   }
 
   /** Returns the environment with which a tool reaches the store. */
-  async listen(): Promise<Record<string, string>> {
-    await new Promise<void>((resolve) => this.server.listen(0, '127.0.0.1', resolve));
-    const url = `http://127.0.0.1:${(this.server.address() as AddressInfo).port}/`;
+  async listen(host = '127.0.0.1'): Promise<Record<string, string>> {
+    await new Promise<void>((resolve) => this.server.listen(0, host, resolve));
+    const url = `http://${host}:${(this.server.address() as AddressInfo).port}/`;
     return {
       AWS_ACCESS_KEY_ID: 'me',
       AWS_SECRET_ACCESS_KEY: 'secret',
