@@ -10,7 +10,6 @@ import { LAST_RELEASE } from '../released/release.ts';
 import { manualCommands } from '../support/manual-commands.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { succeeds } from '../support/run-tool.ts';
 import { S3Store } from '../support/s3-store.ts';
 import { trusted } from '../support/tls-identity.ts';
 import { eventually, until } from '../support/until.ts';
@@ -114,7 +113,6 @@ async function volume(release: Release): Promise<void> {
   await release.follow('A lost volume');
   await eventually(async () => assert.notEqual(await release.ask(1, 'CLUSTER', 'MYID'), lost));
   await until('the pod is ready', () => release.machines.pod('kvorum-1').isReady);
-  await succeeds('cluster', 'remove', lost, '--server', `${SERVICE}:6379`, '--pass', release.password);
   await release.settle(3);
   // The new copy is one of the two that remain.
   await restartContainer(release, 0);
