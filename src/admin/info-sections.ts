@@ -3,6 +3,7 @@
  * tool needs them. `kvorum` and `engine` are additional sections.
  */
 
+import { followerFields, sentOffset } from './follower-fields.ts';
 import { MEMTABLES } from '../config/memory-budget.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
 import { typeOf } from '../dispatch/client-list.ts';
@@ -217,15 +218,15 @@ export function statFields(server: Server): InfoFields {
     ['total_net_input_bytes', traffic.bytesIn],
     ['total_net_output_bytes', traffic.bytesOut],
     ['total_net_repl_input_bytes', 0],
-    ['total_net_repl_output_bytes', 0],
+    ['total_net_repl_output_bytes', server.followers?.counts.sentBytes ?? 0],
     ['instantaneous_input_kbps', (server.stats.inputRate.perSecond / 1024).toFixed(2)],
     ['instantaneous_output_kbps', (server.stats.outputRate.perSecond / 1024).toFixed(2)],
     ['instantaneous_input_repl_kbps', '0.00'],
     ['instantaneous_output_repl_kbps', '0.00'],
     ['rejected_connections', traffic.connectionsRejected],
-    ['sync_full', 0],
-    ['sync_partial_ok', 0],
-    ['sync_partial_err', 0],
+    ['sync_full', server.followers?.counts.copies ?? 0],
+    ['sync_partial_ok', server.followers?.counts.resumed ?? 0],
+    ['sync_partial_err', server.followers?.counts.notResumed ?? 0],
     ['expired_keys', keyspace.expiredRows],
     ['expired_subkeys', keyspace.expiredFields],
     ['expired_stale_perc', '0.00'],
@@ -268,13 +269,14 @@ export function statFields(server: Server): InfoFields {
 }
 
 export function replicationFields(server: Server): InfoFields {
+  const followers = server.followers?.list() ?? [];
   return [
     ...(server.transfer?.fields() ?? [['role', 'master'] as const]),
-    ['connected_slaves', 0],
+    ...followerFields(followers),
     ['master_failover_state', 'no-failover'],
     ['master_replid', server.runId],
     ['master_replid2', '0'.repeat(40)],
-    ['master_repl_offset', 0],
+    ['master_repl_offset', sentOffset(followers)],
     ['second_repl_offset', -1],
     ['repl_backlog_active', 0],
     ['repl_backlog_size', 0],

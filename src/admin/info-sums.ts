@@ -1,6 +1,7 @@
 /** Combines the INFO texts of a machine's shards into that of the machine. */
 
 import { maxOf } from '../util/arrays.ts';
+import { withAllFollowers } from './follower-fields.ts';
 import { humanBytes, infoText } from './info-format.ts';
 
 /** In any other section, the fields are those of the shard that replies. */
@@ -29,6 +30,7 @@ export function sumInfo(texts: readonly string[], supervisorId: number): string 
   }
   const parts = [...kept].map(([title, part]) => {
     const fields = sections.get(title);
+    if (title === 'Replication') return withAllFollowers(part, texts);
     if (fields === undefined) return part.replace(/^process_id:\d+/m, `process_id:${supervisorId}`);
     return infoText(
       title,

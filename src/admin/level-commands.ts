@@ -27,7 +27,7 @@ import { policyAt, policyReply } from './policy-words.ts';
 import { MapReply, OK, type Reply } from '../commands/reply.ts';
 import { container, FAST, integerOf, plainRow, type PlainRow } from './server-row.ts';
 import { LEVEL, REPLICAS } from '../commands/syntax-words.ts';
-import { isOnlyAdditive, type Policy } from '../schema/policy.ts';
+import { isOnlyAdditive, type Policy, withoutFollowers } from '../schema/policy.ts';
 import type { Server } from '../dispatch/server-state.ts';
 
 const NO_CLUSTER = 'ERR this node is not in a cluster';
@@ -129,7 +129,7 @@ function valueOf(state: Uint8Array | undefined): Reply {
 
 // --- KV.POLICY -------------------------------------------------------------------------------------------------------
 
-async function changePolicies(
+export async function changePolicies(
   server: Server,
   change: (before: readonly Policy[]) => readonly Policy[],
 ): Promise<Reply> {
@@ -165,7 +165,7 @@ async function deletePolicy(_view: View, args: Args, { server }: ServerContext):
   return reply === OK ? removed : reply;
 }
 
-function policiesOf({ rows, keyspace }: Server): readonly Policy[] {
+export function policiesOf({ rows, keyspace }: Server): readonly Policy[] {
   return rows?.levels.policies ?? keyspace.linkedKeys.policies;
 }
 
@@ -175,7 +175,7 @@ function getPolicy(_view: View, args: Args, { server }: ServerContext): Reply {
 }
 
 function listPolicies(_view: View, _args: Args, { server }: ServerContext): Reply {
-  const policies = [...policiesOf(server)];
+  const policies = withoutFollowers(policiesOf(server));
   policies.sort((a, b) => compareBytes(Buffer.from(a.prefix, 'latin1'), Buffer.from(b.prefix, 'latin1')));
   return policies.map(policyReply);
 }

@@ -1,4 +1,4 @@
-/** REPLICAOF ROLE MIGRATE, and what redis-cli says to get an RDB file: SYNC PSYNC REPLCONF. */
+/** REPLICAOF ROLE MIGRATE, and what a follower or redis-cli says to get the data: SYNC PSYNC REPLCONF. */
 
 import type { Args } from '../commands/args.ts';
 import type { KeyFinder } from '../commands/command.ts';
@@ -10,46 +10,94 @@ import { sleep, messageOf } from '../env/env.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { Server } from '../dispatch/server-state.ts';
+import { sentOffset } from './follower-fields.ts';
 import { sentinelRole } from './sentinel.ts';
 import type { ServerContext } from './server-command.ts';
-import { ADMIN, integerOf, type PlainRow, refusing, syntaxError } from './server-row.ts';
+import { ADMIN, integerOf, type PlainRow, syntaxError } from './server-row.ts';
 
 const NO_ASYNC = 'no_async_loading';
-const NO_REPLICAS =
-  'ERR Kvorum cannot feed Redis replicas, which would miss later writes. ' +
+const NEEDS_PSYNC =
+  'ERR a replica must use PSYNC, since SYNC would not send it later writes. ' +
   'Use redis-cli --rdb or kvorum export for a snapshot';
 
 /** What a connection has said by REPLCONF. */
 interface Wish {
-  isReplica: boolean;
+  host: string | undefined;
+  port: number | undefined;
+  version: string | undefined;
+  readonly capabilities: Set<string>;
+  onlyFile: boolean;
   onlyFunctions: boolean;
 }
 
+/** The capabilities that make a difference. */
+const CAPABILITIES = new Set(['eof', 'psync2', 'rdb-channel-repl', 'kvorum']);
+
+const MAX_HOST_BYTES = 255;
+
 const wishes = new WeakMap<Client, Wish>();
 
-function replconf(_view: View, args: Args, { client }: ServerContext): Reply {
-  if (args.count % 2 !== 1) throw syntaxError();
-  const wish = wishes.get(client) ?? { isReplica: false, onlyFunctions: false };
+function wishOf(client: Client): Wish {
+  const wish = wishes.get(client) ?? {
+    host: undefined,
+    port: undefined,
+    version: undefined,
+    capabilities: new Set(),
+    onlyFile: false,
+    onlyFunctions: false,
+  };
   wishes.set(client, wish);
+  return wish;
+}
+
+function replconf(_view: View, args: Args, { client, server }: ServerContext): Reply {
+  if (args.count % 2 !== 1) throw syntaxError();
+  const wish = wishOf(client);
   for (let i = 1; i < args.count; i += 2) {
     const name = args.text(i).toLowerCase();
     const value = args.text(i + 1).toLowerCase();
-    if (name === 'listening-port' || name === 'ip-address') wish.isReplica = true;
-    else if (name === 'rdb-filter-only') {
+    if (name === 'listening-port') wish.port = /^\d{1,5}$/.test(value) && Number(value) < 2 ** 16 ? Number(value) : 0;
+    else if (name === 'ip-address') wish.host = value.slice(0, MAX_HOST_BYTES).replaceAll(/[^\w.:%-]/g, '?');
+    else if (name === 'version') wish.version = value;
+    else if (name === 'rdb-only') wish.onlyFile = value === '1';
+    else if (name === 'capa') {
+      if (CAPABILITIES.has(value)) wish.capabilities.add(value);
+    } else if (name === 'ack') {
+      if (client.isFollower) server.followers?.acknowledge(client, clampedIntegerOf(args, i + 1));
+    } else if (name === 'rdb-filter-only') {
       if (value !== '' && value !== 'functions')
         throw new CommandError(`ERR Unsupported rdb-filter-only option: ${value}`);
       wish.onlyFunctions = value === 'functions';
-    } else if (name !== 'rdb-only' && name !== 'capa' && name !== 'version' && name !== 'ack') {
-      throw new CommandError(`ERR Unrecognized REPLCONF option: ${args.text(i)}`);
-    }
+    } else throw new CommandError(`ERR Unrecognized REPLCONF option: ${args.text(i)}`);
   }
   return OK;
 }
 
+async function psync(_view: View, args: Args, { client, server }: ServerContext): Promise<Reply> {
+  const { followers } = server;
+  const wish = wishOf(client);
+  // The offset is that of the first byte which the follower lacks.
+  const from = { id: args.text(1), offset: clampedIntegerOf(args, 2) - 1 };
+  if (client.isFollower) return NO_REPLY;
+  if (args.count > 3) throw new CommandError('ERR PSYNC FAILOVER is not supported; use kvorum cutover');
+  if (wish.onlyFile || wish.onlyFunctions) throw new CommandError('ERR use SYNC to get only an RDB file');
+  if (followers === undefined || client.connection.hangUp === undefined)
+    throw new CommandError('ERR PSYNC needs a connection of its own');
+  await followers.accept(client, wish, from);
+  return NO_REPLY;
+}
+
+function role(_view: View, _args: Args, { server, client }: ServerContext): Reply {
+  const followers = server.followers?.list() ?? [];
+  const online = followers.filter(({ isOnline }) => isOnline);
+  const listed = online.map(({ host, port, offset }) => [host, String(port), String(offset)]);
+  return sentinelRole(server, client) ?? server.transfer?.role() ?? ['master', sentOffset(followers), listed];
+}
+
 function sync(_view: View, _args: Args, { client, server }: ServerContext): Reply {
-  const wish = wishes.get(client);
-  if (wish?.isReplica === true) throw new CommandError(NO_REPLICAS);
-  sendFile(server, client, wish?.onlyFunctions === true ? 'functions' : 'everything').catch((error: unknown) => {
+  const wish = wishOf(client);
+  if (wish.port !== undefined || wish.host !== undefined || client.isFollower) throw new CommandError(NEEDS_PSYNC);
+  sendFile(server, client, wish.onlyFunctions ? 'functions' : 'everything').catch((error: unknown) => {
     server.saves.logFailure('SYNC', error);
     client.connection.push(new ErrorReply(`ERR ${messageOf(error).replaceAll(/\s+/g, ' ')}`));
     client.connection.closeAfterReply();
@@ -159,9 +207,8 @@ export const replicationRows: readonly PlainRow[] = [
     flags: ['noscript', 'loading', 'stale', 'fast'],
     categories: ['admin', 'dangerous'],
     since: '2.8.12',
-    summary: 'Returns the role of this node: master, or replica of the source that it follows.',
-    run: (_view, _args, { server, client }) =>
-      sentinelRole(server, client) ?? server.transfer?.role() ?? ['master', 0, []],
+    summary: 'Returns the role of this node: master, with its followers, or replica of the source that it follows.',
+    run: role,
   },
   {
     name: 'replicaof',
@@ -195,8 +242,8 @@ export const replicationRows: readonly PlainRow[] = [
     syntax: 'replicationid offset:i',
     flags: ['admin', 'noscript', NO_ASYNC, 'no_multi'],
     since: '2.8.0',
-    summary: 'Always refused: Kvorum cannot feed Redis replicas.',
-    run: refusing(NO_REPLICAS),
+    summary: 'Makes the connection that of a follower, which gets all keys and then their changes.',
+    run: psync,
   },
   {
     name: 'replconf',
@@ -204,7 +251,7 @@ export const replicationRows: readonly PlainRow[] = [
     syntax: '',
     flags: [...ADMIN, 'allow_busy'],
     since: '3.0.0',
-    summary: 'Selects what SYNC sends.',
+    summary: 'Describes a follower, acknowledges its stream, or selects what SYNC sends.',
     run: replconf,
   },
   {

@@ -231,7 +231,16 @@ export const clusterOptions = {
       min: 1,
       max: 2 ** 31 - 1,
       change: 'live',
-      summary: 'seconds of silence after which the source of REPLICAOF is considered down',
+      summary: 'seconds of silence after which the source of REPLICAOF, or a follower, is considered down',
+    }),
+    ignoresBadValue: true,
+  },
+  'repl-backlog-ttl': {
+    ...integer({
+      initial: 3600,
+      min: 0,
+      change: 'live',
+      summary: 'seconds for which the changes are kept for a follower that has disconnected; 0: no limit',
     }),
     ignoresBadValue: true,
   },

@@ -135,7 +135,6 @@ const replication = withoutEffect(
     'min-replicas-to-write': whole(0, 0, INT_MAX),
     'propagation-error-behavior': choice({ initial: 'ignore', choices: ['ignore', 'panic', 'panic-on-replicas'] }),
     'repl-backlog-size': size(MIB, 1),
-    'repl-backlog-ttl': whole(3600),
     'repl-disable-tcp-nodelay': no,
     'repl-diskless-load': choice({
       initial: 'disabled',

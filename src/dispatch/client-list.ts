@@ -28,13 +28,14 @@ export function clientType(word: string): ClientType | undefined {
 
 export function typeOf(client: Client): ClientType {
   // Redis counts a client in MONITOR as a replica.
-  if (client.monitor) return 'replica';
+  if (client.monitor || client.isFollower) return 'replica';
   return client.subscriptions === undefined ? 'normal' : 'pubsub';
 }
 
 export function flagsOf(client: Client): string {
   let flags = '';
   if (client.monitor) flags += 'O';
+  if (client.isFollower) flags += 'S';
   if (client.subscriptions !== undefined) flags += 'P';
   if (client.isWaiting) flags += 'b';
   if (client.queue !== undefined) flags += 'x';

@@ -86,6 +86,8 @@ export class Client {
   /** Keys of WATCH could not be read, or were too many: EXEC answers EXECABORT, since it would be unguarded. */
   watchFailed = false;
   monitor = false;
+  /** It has sent PSYNC, and gets the stream of changes. */
+  isFollower = false;
   /** Its command waits for rows (blocking/blocked-clients.ts). */
   isWaiting = false;
   /** Its CLIENT TRACKING settings, or undefined if tracking is off. */
@@ -127,7 +129,7 @@ export class Client {
   /** Pushed data is limited if the client does not read it; a client that only listens is not idle. */
   noteFeeds(): void {
     const isFed = this.monitor || this.subscriptions !== undefined;
-    this.connection.idleExempt = isFed;
+    this.connection.idleExempt = isFed || this.isFollower;
     this.connection.outputClass = isFed ? 'pubsub' : 'normal';
   }
 }

@@ -14,6 +14,7 @@ import type { ClusterFacade } from './cluster/cluster-facade.ts';
 import type { SharedRows } from './cluster/shared-rows.ts';
 import type { SyncedCopies } from './cluster/synced-copies.ts';
 import type { EvictionControl, UseCounter } from './eviction-control.ts';
+import type { FollowerControl } from './follower-control.ts';
 import type { LinkControl } from './link-control.ts';
 import type { TransferControl } from './transfer-control.ts';
 import { ONE_SERVER, type OneServer } from './emulation.ts';
@@ -77,6 +78,7 @@ export const REPAIR_CONTROL = hook<RepairControl>('repair control', 'cluster');
 export const NODE_RESTORE = hook<RestoreState>('node restore', 'cluster');
 export const SYNCED_COPIES = hook<SyncedCopies>('synced copies', 'cluster');
 export const TRANSFER_CONTROL = hook<TransferControl>('transfer control', 'node');
+export const FOLLOWER_CONTROL = hook<FollowerControl>('follower control', 'node');
 export const LINK_CONTROL = hook<LinkControl>('link control', 'node');
 export const MODULE_SERVICES = hook<ModuleServices>('module services', 'node');
 export const BUS_EXPOSURE = hook<() => BusExposure>('bus exposure', 'cluster');
@@ -95,6 +97,7 @@ function useAll(hooks: Hooks) {
     syncedCopies: hooks.use(SYNCED_COPIES),
     oneServer: hooks.use(ONE_SERVER),
     transfer: hooks.use(TRANSFER_CONTROL),
+    followers: hooks.use(FOLLOWER_CONTROL),
     sentinel: hooks.use(SENTINEL_ELECTION),
     links: hooks.use(LINK_CONTROL),
     modules: hooks.use(MODULE_SERVICES),
@@ -163,6 +166,10 @@ export class NodeServices {
   /** Moves data between this node and servers of Redis. */
   get transfer(): TransferControl | undefined {
     return this.hooked.transfer.provider;
+  }
+
+  get followers(): FollowerControl | undefined {
+    return this.hooked.followers.provider;
   }
 
   /** The links to other centres. */

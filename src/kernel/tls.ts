@@ -79,7 +79,7 @@ export function linkTls(config: Config, disk: Disk): TlsIdentity | undefined {
   return config.get('link-tls') ? callerTls(config, disk) : undefined;
 }
 
-function callerTls(config: Config, disk: Disk): TlsIdentity {
+export function callerTls(config: Config, disk: Disk): TlsIdentity {
   const needer = 'an outgoing TLS connection';
   const hasAuthorities = config.get('tls-ca-cert-file') !== '' || config.get('tls-ca-cert-dir') !== '';
   return {

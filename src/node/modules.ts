@@ -54,6 +54,7 @@ import { syncsModule } from '../wiring/syncs.ts';
 import { sharedValuesModule } from '../wiring/shared-values/module.ts';
 import { topologyModule } from '../wiring/topology/module.ts';
 import { transferModule } from '../migration/module.ts';
+import { followersModule } from '../migration/psync/module.ts';
 import { oneServerModule } from '../features/one-server/module.ts';
 import { gatheringModule } from '../features/gathering/module.ts';
 
@@ -112,6 +113,7 @@ export const MODULES: readonly Module[] = [
   changesModule,
   linksModule,
   transferModule,
+  followersModule,
   consoleModule,
   memoryModule,
   healingModule,

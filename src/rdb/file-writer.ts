@@ -21,7 +21,8 @@ const CHECKSUM_BYTES = 8;
 export class RdbFileWriter {
   format: Format;
   private readonly isFixed: boolean;
-  private out = new RdbWriter();
+  /** Takes the next bytes. `take` replaces it. */
+  out = new RdbWriter();
   private readonly crc = new Crc64();
   private database = -1;
 
@@ -47,21 +48,23 @@ export class RdbFileWriter {
    * Requires: no foreign value.
    */
   row(database: number, key: Uint8Array, expiresAtMs: number, value: RdbValue): boolean {
-    const { out } = this;
-    if (database !== this.database) out.u8(SELECT).length(database);
-    this.database = database;
-    if (expiresAtMs > 0) out.u8(EXPIRE_MS).ms(expiresAtMs);
     const needed = formatOfValue(value);
     if (!this.isFixed && needed.version > this.format.version) this.format = needed;
     const encoded = new RdbWriter();
     writeValue(encoded, value, this.format);
     const bytes = encoded.bytes(0);
-    // The form precedes the key, and the rest of the value follows it.
-    out
-      .u8(bytes[0] as number)
-      .string(key)
-      .raw(bytes.subarray(1));
+    this.beginRow(database, key, expiresAtMs, bytes[0] as number);
+    this.out.raw(bytes.subarray(1));
     return value.kind === 'stream' ? keepsProducers(value.stream, this.format) : canHold(this.format, value);
+  }
+
+  /** Writes a row up to its key. The value must follow in `out`, without its first byte `form`. */
+  beginRow(database: number, key: Uint8Array, expiresAtMs: number, form: number): void {
+    const { out } = this;
+    if (database !== this.database) out.u8(SELECT).length(database);
+    this.database = database;
+    if (expiresAtMs > 0) out.u8(EXPIRE_MS).ms(expiresAtMs);
+    out.u8(form).string(key);
   }
 
   /** What was written since the last call. */

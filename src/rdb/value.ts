@@ -70,8 +70,9 @@ export type RdbValue =
   /** A value that Kvorum cannot hold: `what` names it. */
   | { readonly kind: 'foreign'; readonly what: string };
 
-/** The encodings that can hold very many elements (see the head of this file). */
+/** The encodings that can be very long (see the head of this file). */
 export const rdbForm = {
+  STRING: 0,
   LIST: 1,
   SET: 2,
   SORTED_SET_TEXT: 3,

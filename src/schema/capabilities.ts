@@ -108,6 +108,8 @@ const FIRST_RELEASE = {
   parcels: 'next',
   /** Places slots by the scatter width that the topology stores: cluster/scatter.ts. */
   'scatter-width': 'next',
+  /** Records the changes that followers need, and runs KV.FOLLOWERREAD: migration/psync/. */
+  followers: 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 
@@ -131,6 +133,7 @@ export const FEATURES = [
   'index-options',
   'search-segments',
   'scatter-width',
+  'followers',
   ...(Object.keys(FAMILY_FEATURES) as (keyof typeof FAMILY_FEATURES)[]),
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];

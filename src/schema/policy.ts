@@ -27,6 +27,21 @@ export interface Policy {
 }
 
 /**
+ * While this is among the policies, the nodes record the changes of all keys for followers. It is kept there because a
+ * node then has it before it stores any row. Its prefix is not latin1, so no key or operator's policy can have it.
+ */
+export const FOLLOWERS_POLICY: Policy = { prefix: '\u{100}followers', changes: true };
+
+export function hasFollowers(policies: readonly Policy[]): boolean {
+  return policies.some(({ prefix }) => prefix === FOLLOWERS_POLICY.prefix);
+}
+
+/** Returns the policies that an operator has set. */
+export function withoutFollowers(policies: readonly Policy[]): Policy[] {
+  return policies.filter(({ prefix }) => prefix !== FOLLOWERS_POLICY.prefix);
+}
+
+/**
  * Whether the policy has no options but ORDERED or CHANGES. Such a policy does not hide that of a shorter prefix, so
  * that adding it cannot change how keys are replicated, merged or expired.
  */

@@ -35,7 +35,7 @@ import type { Stream } from './stream-row.ts';
 
 export const GROUP = 0x20;
 export const CONSUMER = 0x21;
-const PENDING = 0x22;
+export const PENDING = 0x22;
 const CONSUMER_PENDING = 0x23;
 
 const LAST_ID_AT = 4;

@@ -34,7 +34,7 @@ import type { Stream } from './stream-row.ts';
 const SETTINGS = 0x24;
 const PRODUCER = 0x25;
 const MESSAGE = 0x26;
-const POSITION = 0x27;
+export const POSITION = 0x27;
 
 const SETTINGS_BYTES = 24;
 
@@ -153,6 +153,14 @@ export class Producers {
       if (messages.length > 0) images.push({ name, messages });
     }
     return images;
+  }
+
+  /** The message under this key of the tag POSITION, unless it is gone or has expired. Throws `Miss`. */
+  recordedAt(key: Uint8Array): (MessageImage & { readonly producer: Uint8Array }) | undefined {
+    if (!this.elements.has(POSITION, key)) return undefined;
+    const producer = key.subarray(4, -8);
+    const message = this.messageAt(producer, readStamp(key, key.length - 8));
+    return this.hasExpired(message.id) || !this.isCurrent(producer, message) ? undefined : { ...message, producer };
   }
 
   hasExpired(id: StreamId): boolean {

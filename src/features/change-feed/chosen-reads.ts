@@ -69,7 +69,7 @@ export class ChosenReads {
 }
 
 /** The reply of a read that another node has run arrives encoded. */
-function bulkOf(reply: Reply): Uint8Array {
+export function bulkOf(reply: Reply): Uint8Array {
   throwIfError(reply);
   if (!(reply instanceof RawReply)) return reply as Uint8Array;
   const { bytes } = reply;

@@ -8,7 +8,7 @@ import { CommandError } from '../../commands/errors.ts';
 import { wireKeyTask } from './key-tasks.ts';
 import { wireScope } from './log-page.ts';
 import { wireProgress } from './progress-core.ts';
-import { wireWitness } from './witness.ts';
+import { wireWitnesses } from './witness.ts';
 
 const FORMAT = 1;
 const HEADER_BYTES = 5;
@@ -26,7 +26,7 @@ const wireCursor = wire.struct({
   copy: wire.struct({ database: wire.u8, scan: wire.u64 }),
   /** The keys, and parts of keys, that did not fit into the last reply. */
   tasks: wire.list(wireKeyTask),
-  witnesses: wire.optional(wire.list(wire.struct({ id: wire.u32, witness: wireWitness }))),
+  witnesses: wireWitnesses,
 });
 export type FeedCursor = ReturnType<typeof wireCursor.decode>;
 

@@ -1,27 +1,22 @@
 /** Builds the pages of the change feed: the logs say which keys to look at, and quorum reads say what they hold. */
 
-import type { MemberId } from '../../cluster/member.ts';
-import type { Peers } from '../../cluster/peers.ts';
 import { slotOf } from '../../schema/slot.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { MapReply, type Reply } from '../../commands/reply.ts';
 import { syncStore } from '../../engine/store.ts';
 import { tickEnd } from '../../env/env.ts';
 import { type ChangeEntry, entryKind } from './log/change-entry.ts';
-import { NEVER } from './log/change-log.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
-import { MAX_AHEAD_MS, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { pushAll } from '../../util/arrays.ts';
 import { bytesOf } from '../../util/bytes.ts';
-import { ChosenReads, type ChosenReadsDeps, NO_MAJORITY } from './chosen-reads.ts';
+import { ChosenReads, type ChosenReadsDeps } from './chosen-reads.ts';
 import { type FeedCursor, NO_COPY } from './cursor.ts';
 import { WITHOUT_VALUE } from './key-state.ts';
 import { changeOf, copyTask, groupByRow, type KeyTask, tasksOf, versionText } from './key-tasks.ts';
-import { CHANGE_LOG, hasSlot, type LogPage, type Scope } from './log-page.ts';
-import { advance, coversAllSlots, hasLostEpoch, type Pages, positionOf, progressAtEnd } from './progress-core.ts';
-import type { Roster } from './roster.ts';
+import { hasSlot, type Scope } from './log-page.ts';
+import { LogReader, type LogReaderDeps, type LogStep, LostPlace } from './log-reader.ts';
 
 const READS_AT_ONCE = 128;
 
@@ -32,13 +27,8 @@ const START_AGAIN = 'start again with KV.CHANGES START and its option COPY';
 const FALLEN_BEHIND = `NOCURSOR some changes after this cursor are no longer kept; ${START_AGAIN}`;
 const FOREIGN = `NOCURSOR this cursor is from another cluster, or from before a restore; ${START_AGAIN}`;
 const OFF = 'ERR the change feed is off for this prefix; turn it on with KV.POLICY SET prefix CHANGES';
-const OLD_TOPOLOGY = 'TRYAGAIN this node does not have the current topology yet';
 
-export interface FeedDeps extends ChosenReadsDeps {
-  readonly peers: Peers;
-  /** Returns undefined while this node is joining its cluster. */
-  roster(): Roster | undefined;
-}
+export type FeedDeps = ChosenReadsDeps & LogReaderDeps;
 
 export interface PageRequest {
   readonly count: number;
@@ -66,39 +56,41 @@ export class Feed {
   }
 
   async start(scope: Scope, withCopy: boolean): Promise<FeedCursor> {
-    const roster = this.rosterFor();
+    const logs = new LogReader(this.deps, scope);
     this.checkPolicy(scope);
-    const earliest = (this.deps.server.env.clock.wallMs() - MAX_AHEAD_MS) * STAMPS_PER_MS;
-    const ends = await this.readEnds(roster, { scope, witnesses: [] });
-    return {
-      origin: roster.origins[0],
-      scope,
-      progress: progressAtEnd(roster, ends, earliest),
-      copy: { database: withCopy ? 0 : NO_COPY, scan: 0 },
-      tasks: [],
-      witnesses: nextWitnesses([], roster, ends),
-    };
+    const place = await logs.start();
+    await this.syncIfAlone();
+    return { ...place, scope, copy: { database: withCopy ? 0 : NO_COPY, scan: 0 }, tasks: [] };
   }
 
   async read(before: FeedCursor, request: PageRequest): Promise<FeedPage> {
-    const roster = this.rosterFor(before);
-    if (roster.epoch < before.progress.epoch) {
-      const ends = await this.askLogs(roster, before, () => NEVER, 0);
-      throw hasLostEpoch(before.progress, roster, ends) ? this.lose(FOREIGN) : new CommandError(OLD_TOPOLOGY);
+    try {
+      return await this.readPage(before, request);
+    } catch (error) {
+      if (!(error instanceof LostPlace)) throw error;
+      this.lostCursors++;
+      throw new CommandError(error.isForeign ? FOREIGN : FALLEN_BEHIND);
     }
+  }
+
+  private async readPage(before: FeedCursor, request: PageRequest): Promise<FeedPage> {
+    const logs = new LogReader(this.deps, before.scope);
+    const roster = await logs.rosterFor(before);
     this.checkPolicy(before.scope);
     const reads = new ChosenReads(this.deps);
     let found: FeedPage = { cursor: before, changes: [], hasMore: true };
     if (before.tasks.length === 0) {
       found = await (before.copy.database === NO_COPY
-        ? this.findChanged(before, roster, request, reads)
+        ? this.findChanged(before, await logs.next(before, roster, request.count), reads)
         : this.findExisting(before, request, reads));
     }
     const { changes, left } = await this.readKeys(found.cursor.tasks, request, reads);
     let { witnesses } = found.cursor;
     // The keys may show writes that were made after the logs were read.
-    if (reads.bytes > 0 || found.changes.length > 0 || before.copy.database !== NO_COPY)
-      witnesses = nextWitnesses(witnesses, roster, await this.readEnds(roster, found.cursor));
+    if (reads.bytes > 0 || found.changes.length > 0 || before.copy.database !== NO_COPY) {
+      witnesses = await logs.nextWitnesses(witnesses, roster);
+      await this.syncIfAlone();
+    }
     this.sentChanges += found.changes.length + changes.length;
     return {
       cursor: { ...found.cursor, origin: roster.origins[0], tasks: left, witnesses },
@@ -107,79 +99,23 @@ export class Feed {
     };
   }
 
-  private rosterFor(cursor?: FeedCursor): Roster {
-    const roster = this.deps.roster();
-    if (roster === undefined) throw new CommandError(OLD_TOPOLOGY);
-    if (cursor !== undefined && !roster.origins.includes(cursor.origin)) throw this.lose(FOREIGN);
-    return roster;
-  }
-
   private checkPolicy({ prefix }: Scope): void {
     const { policies } = this.deps.server.keyspace.linkedKeys;
     if (!policies.some((policy) => policy.changes === true && prefix.startsWith(policy.prefix)))
       throw new CommandError(OFF);
   }
 
-  private lose(message: string): CommandError {
-    this.lostCursors++;
-    return new CommandError(message);
-  }
-
-  private async readEnds(roster: Roster, cursor: Pick<FeedCursor, 'scope' | 'witnesses'>): Promise<Pages> {
+  /** No replica would bring back what a power failure takes from a node that is alone. */
+  private async syncIfAlone(): Promise<void> {
     const { keyspace, rows } = this.deps.server;
-    const ends = await this.readLogs(roster, cursor, () => NEVER, 0);
-    // No replica would bring back what a power failure takes from a node that is alone.
     if (rows?.isShared !== true) await syncStore(keyspace.store);
-    return ends;
-  }
-
-  private async readLogs(...question: Parameters<Feed['askLogs']>): Promise<Pages> {
-    const pages = await this.askLogs(...question);
-    if (!coversAllSlots(question[0], pages)) throw new CommandError(NO_MAJORITY);
-    return pages;
-  }
-
-  private async askLogs(
-    roster: Roster,
-    { scope, witnesses }: Pick<FeedCursor, 'scope' | 'witnesses'>,
-    positionAt: (id: MemberId) => number,
-    count: number,
-  ): Promise<Pages> {
-    const { peers } = this.deps;
-    const reachable = new Set([peers.self, ...peers.others()]);
-    const pages = new Map<MemberId, LogPage>();
-    await Promise.all(
-      roster.members
-        .filter(({ name }) => reachable.has(name))
-        .map(async ({ id, name }) => {
-          const witness = witnesses?.find((each) => each.id === id)?.witness;
-          const page = await peers.ask(name, CHANGE_LOG, { scope, after: positionAt(id), count, witness });
-          if (page !== undefined && page.epoch >= roster.epoch && page.since !== NEVER) pages.set(id, page);
-        }),
-    );
-    return pages;
   }
 
   /** Returns the flushes as changes, and the changed keys as the tasks of the cursor. */
-  private async findChanged(
-    cursor: FeedCursor,
-    roster: Roster,
-    { count }: PageRequest,
-    reads: ChosenReads,
-  ): Promise<FeedPage> {
+  private async findChanged(cursor: FeedCursor, { place, entries, hasMore }: LogStep, reads: ChosenReads): Promise<FeedPage> {
     const { keyspace } = this.deps.server;
-    const pages = await this.readLogs(roster, cursor, (id) => positionOf(cursor.progress, id), count);
-    const step = advance(cursor.progress, roster, pages);
-    if (step === undefined) throw this.lose(FALLEN_BEHIND);
-    const { progress, entries, hasMore } = step;
     const tasks = tasksOf(entries, (physical) => keyspace.logicalDatabase(physical));
-    // The progress has counted each rollback as a loss, which must not happen twice.
-    const witnesses = cursor.witnesses?.filter(({ id }) => pages.get(id)?.isRolledBack !== true);
-    return {
-      cursor: { ...cursor, progress, tasks, witnesses },
-      changes: await this.flushesOf(entries, reads),
-      hasMore,
-    };
+    return { cursor: { ...cursor, ...place, tasks }, changes: await this.flushesOf(entries, reads), hasMore };
   }
 
   private async findExisting(cursor: FeedCursor, { count }: PageRequest, reads: ChosenReads): Promise<FeedPage> {
@@ -253,12 +189,4 @@ export class Feed {
     pushAll(left, tasks.slice(at));
     return { changes, left };
   }
-}
-
-/** A member that is silent or rolled back keeps its witness, so that a later read of its log checks it. */
-function nextWitnesses(before: FeedCursor['witnesses'], { members }: Roster, ends: Pages): FeedCursor['witnesses'] {
-  return members.flatMap(({ id }) => {
-    const witness = ends.get(id)?.witness ?? before?.find((each) => each.id === id)?.witness;
-    return witness === undefined ? [] : [{ id, witness }];
-  });
 }

@@ -22,6 +22,8 @@ const request = wire.struct({
   after: wire.u64,
   count: wire.u32,
   witness: wire.optional(wireWitness),
+  /** Whether it asks for all that a follower needs, whatever the scope. It requires a witness. */
+  isForFollower: wire.optional(wire.flag),
 });
 
 const answer = wire.struct({
@@ -39,6 +41,8 @@ const answer = wire.struct({
   isRolledBack: wire.optional(wire.flag),
   /** The next witness, if the request asks where the log ends and the log has the last one. */
   witness: wire.optional(wireWitness),
+  /** Only for a follower: the stamp of the oldest transaction that may have committed without having written its rows. */
+  unwrittenSince: wire.optional(wire.u64),
 });
 export type LogPage = ReturnType<typeof answer.decode>;
 
@@ -59,22 +63,24 @@ export function hasSlot({ firstSlot, lastSlot }: Scope, slot: number): boolean {
 
 /** Rejects with an `EngineError`. */
 export async function readLogPage(
-  host: LogHost,
-  { scope, after, count, witness = NO_WITNESS }: ReturnType<typeof request.decode>,
+  host: LogHost & { unwrittenSince(): number },
+  { scope, after, count, witness = NO_WITNESS, isForFollower = false }: ReturnType<typeof request.decode>,
   epoch: number,
 ): Promise<LogPage> {
   const { changeLog } = host;
   const { hlc } = host.keyspace;
   const prefix = latin1(escapedPrefix(scope.prefix));
   const isWanted = ({ kind, row }: ChangeEntry): boolean =>
+    isForFollower ||
     kind === entryKind.FLUSH ||
-    (hasSlot(scope, slotOfRow(row)) && (kind === entryKind.MARKERS || row.startsWith(prefix, KEY_AT)));
+    (kind < entryKind.DETAILS && hasSlot(scope, slotOfRow(row)) && (kind === entryKind.MARKERS || row.startsWith(prefix, KEY_AT)));
   // These are read in the tick in which the walk takes its snapshot.
-  const { floor, soleUntil } = changeLog.stored;
+  const { floor, soleUntil, followedSince = NEVER } = changeLog.stored;
+  const unwrittenSince = isForFollower ? host.unwrittenSince() : undefined;
   const entries: ChangeEntry[] = [];
   const page = {
     epoch,
-    since: changeLog.sinceOf(scope.prefix),
+    since: isForFollower ? followedSince : changeLog.sinceOf(scope.prefix),
     floor,
     soleUntil,
     upTo: hlc.next(),
@@ -93,5 +99,7 @@ export async function readLogPage(
     return !page.isCut;
   });
   const isRolledBack = !(await hasWitness(host, witness));
-  return { ...page, isRolledBack, witness: after === NEVER && !isRolledBack ? await newestWitness(host) : undefined };
+  const next = after === NEVER && !isRolledBack ? await newestWitness(host) : undefined;
+  // A field that may be missing can be followed by another only if it is there.
+  return { ...page, isRolledBack, witness: next ?? (isForFollower ? witness : undefined), unwrittenSince };
 }

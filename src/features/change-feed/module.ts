@@ -38,14 +38,23 @@ export const changesModule = defineModule({
       roster,
     });
     upkeep.listen();
-    const feed = new Feed({ server, peers, coordinator, runner: hooks.later(LOCAL_RUNNER), roster });
+    const deps = { server, peers, coordinator, runner: hooks.later(LOCAL_RUNNER), roster };
+    const feed = new Feed(deps);
+    const host = {
+      keyspace: server.keyspace,
+      runId: server.runId,
+      changeLog,
+      unwrittenSince: () => upkeep.unwrittenSince(),
+    };
     peers.serve(CHANGE_LOG, (request) =>
       upkeep.tryToFollow()
-        ? readLogPage({ keyspace: server.keyspace, runId: server.runId, changeLog }, request, roster()?.epoch ?? 0)
+        ? readLogPage(host, request, roster()?.epoch ?? 0)
         : new Failed('the change log is not ready'),
     );
     return {
       feed,
+      /** What another reader of the logs needs. */
+      deps,
       info: () => [
         ['changes_prefixes', upkeep.prefixes.length],
         ['changes_log_bytes', upkeep.logBytes],

@@ -5,7 +5,10 @@ import type { Topology } from '../../cluster/topology.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import type { StoredEntry } from './log/change-entry.ts';
-import type { ChangeLog } from './log/change-log.ts';
+import { type ChangeLog, NEVER } from './log/change-log.ts';
+import type { Locks } from '../../keyspace/rows/locked-rows.ts';
+import { hasFollowers, type Policy, withoutFollowers } from '../../schema/policy.ts';
+import { minOf } from '../../util/arrays.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
@@ -20,6 +23,9 @@ const INTERVAL_MS = 1_000;
  * for.
  */
 const LOCK_PATIENCE_MS = 2_000;
+
+/** A busy journal replaces its pending entry sooner than this. */
+const ENTRY_PATIENCE_MS = 50;
 
 interface UpkeepDeps extends Pick<Kernel, 'server' | 'jobs' | 'cluster'> {
   readonly changeLog: ChangeLog;
@@ -43,8 +49,15 @@ export class Upkeep {
   }
 
   get prefixes(): string[] {
-    const { policies } = this.deps.cluster?.keeper.topology ?? this.deps.server.keyspace.linkedKeys;
-    return policies.flatMap(({ prefix, changes }) => (changes === true ? [prefix] : []));
+    return withoutFollowers(this.policies).flatMap(({ prefix, changes }) => (changes === true ? [prefix] : []));
+  }
+
+  private get policies(): readonly Policy[] {
+    return (this.deps.cluster?.keeper.topology ?? this.deps.server.keyspace.linkedKeys).policies;
+  }
+
+  private get isOn(): boolean {
+    return this.policies.some(({ changes }) => changes === true);
   }
 
   get logBytes(): number {
@@ -74,11 +87,13 @@ export class Upkeep {
   tryToFollow(): boolean {
     const { prefixes } = this;
     const { features, state } = this.deps.server.keyspace;
+    const isFollowed = hasFollowers(this.policies);
     if (prefixes.length > 0 && !features.isOn('change-feed')) return false;
+    if (isFollowed && !features.isOn('followers')) return false;
     try {
       if (this.mayHaveLostEntries) state.changes?.markIncomplete();
       this.mayHaveLostEntries = false;
-      this.deps.changeLog.follow(prefixes, prefixes.length > 0 && this.deps.roster()?.isSole === true);
+      this.deps.changeLog.follow({ prefixes, isFollowed }, this.isOn && this.deps.roster()?.isSole === true);
       return true;
     } catch (error) {
       if (isStorageError(error)) return false;
@@ -86,8 +101,29 @@ export class Upkeep {
     }
   }
 
+  /** Returns the stamp of the oldest transaction that may have committed without having written its rows here, or NEVER. */
+  unwrittenSince(): number {
+    const { keyspace } = this.deps.server;
+    const entries = minOf(this.deps.replica?.journals.pendingStamps ?? [], NEVER);
+    // A replica hears that the last entry of a journal was chosen only if it asks.
+    if (msOfStamp(entries) + ENTRY_PATIENCE_MS < msOfStamp(keyspace.hlc.newest)) this.finishTransactions();
+    return minOf(
+      Array.from(this.locks().values(), ({ id }) => id.stamp),
+      entries,
+    );
+  }
+
+  private locks(): Locks {
+    return this.deps.server.keyspace.state.locked.select((row) => this.owns(slotOfRow(row)));
+  }
+
+  private owns(slot: number): boolean {
+    const keeper = this.deps.cluster?.keeper;
+    return keeper?.topology?.slots[slot]?.replicas.current.includes(keeper.self) === true;
+  }
+
   private wake(): void {
-    const hasWork = (): boolean => !this.tryToFollow() || this.prefixes.length > 0;
+    const hasWork = (): boolean => !this.tryToFollow() || this.isOn;
     if (!hasWork() || this.hasJob) return;
     this.hasJob = true;
     this.deps.jobs.job({ name: 'change-log' }, async ({ sleep }) => {
@@ -131,15 +167,13 @@ export class Upkeep {
     )
       return;
     const nowMs = server.env.clock.wallMs();
-    const isOwned = (slot: number): boolean =>
-      topology.slots[slot]?.replicas.current.includes(cluster.keeper.self) === true;
-    for (const [row, lock] of server.keyspace.state.locked.select((each) => isOwned(slotOfRow(each)))) {
+    for (const [row, lock] of this.locks()) {
       if (lock.deadlineMs + LOCK_PATIENCE_MS < nowMs) coordinator.endLock(row, lock);
     }
     if (this.owned?.topology !== topology)
       this.owned = {
         topology,
-        slots: stretchesOf(topology.slots).filter(({ from }) => isOwned(from)),
+        slots: stretchesOf(topology.slots).filter(({ from }) => this.owns(from)),
       };
     replica.journals.whenEntriesWritten(this.owned.slots)?.catch((error: unknown) => {
       if (!isStorageError(error)) throw error;

@@ -13,6 +13,10 @@ import type { Server } from '../../dispatch/server-state.ts';
 export const wireWitness = wire.struct({ position: wire.u64, run: wire.u32 });
 export type Witness = ReturnType<typeof wireWitness.decode>;
 
+/** The witness of each member's log. */
+export const wireWitnesses = wire.optional(wire.list(wire.struct({ id: wire.u32, witness: wireWitness })));
+export type Witnesses = ReturnType<typeof wireWitnesses.decode>;
+
 /** Every log has it. */
 export const NO_WITNESS: Witness = { position: 0, run: 0 };
 

@@ -5,7 +5,7 @@
 
 import { DamagedError } from '../../util/byte-cursor.ts';
 import { isFeature } from '../../schema/capabilities.ts';
-import type { Policy } from '../../schema/policy.ts';
+import { hasFollowers, type Policy, withoutFollowers } from '../../schema/policy.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { readPolicies } from '../../cluster/topology-codec.ts';
 import type { Args } from '../../commands/args.ts';
@@ -47,7 +47,7 @@ function status(_view: View, _args: Args, context: RestoreContext): Reply {
     ['loaded', bounds(record?.loaded ?? [])],
     [
       'policies',
-      (context.server.cluster?.topology?.policies ?? []).map(({ prefix }) =>
+      withoutFollowers(context.server.cluster?.topology?.policies ?? []).map(({ prefix }) =>
         Buffer.from(prefix, 'latin1').toString('hex'),
       ),
     ],
@@ -64,7 +64,7 @@ async function begin(_view: View, args: Args, context: RestoreContext): Promise<
 async function setup(_view: View, args: Args, context: RestoreContext): Promise<Reply> {
   const { keyspace, rows, cluster } = context.server;
   restoreOf(context).loading(args.text(2));
-  const policies = policiesIn(args.at(3));
+  const policies = withoutFollowers(policiesIn(args.at(3)));
   const words = Array.from({ length: args.count - 4 }, (_, i) => args.text(4 + i));
   const isExact = words[0]?.toUpperCase() === 'EXACT';
   for (const feature of words.slice(Number(isExact))) {
@@ -72,10 +72,11 @@ async function setup(_view: View, args: Args, context: RestoreContext): Promise<
     await enableFeature(keyspace.features, feature);
   }
   const inForce = new Set(cluster?.topology?.policies.map((policy) => JSON.stringify(policy)));
-  const hasSurplus = isExact && inForce.size > policies.length;
+  // The change logs leave out restored rows that are old, so followers must lose their places and make a new copy.
+  const hasSurplus = (isExact && inForce.size > policies.length) || hasFollowers(cluster?.topology?.policies ?? []);
   if (!hasSurplus && policies.every((policy) => inForce.has(JSON.stringify(policy)))) return OK;
   return await must(rows, 'a cluster is configured').changePolicies((before) => [
-    ...before.filter(({ prefix }) => !isExact && !policies.some((policy) => policy.prefix === prefix)),
+    ...withoutFollowers(before).filter(({ prefix }) => !isExact && !policies.some((policy) => policy.prefix === prefix)),
     ...policies,
   ]);
 }

@@ -202,10 +202,20 @@ export class ReplicaOf implements TransferControl {
       if (isMember || String(info).includes(`run_id:${server.runId}`)) {
         throw new Error(`${formatHostPort(source)} is this node, or a member of its cluster`);
       }
+      for (const master of masters) await this.refuseCycle(connections, master);
       await this.parts.directives.compare(connections, masters, true);
     } finally {
       connections.close();
     }
+  }
+
+  /** A server that follows this one has only a copy of the data that would be deleted first. */
+  private async refuseCycle(connections: SourceConnections, source: Endpoint): Promise<void> {
+    const [info] = await connections.pipeline(source, 0, [['INFO', 'replication']]);
+    const field = (name: string): string => new RegExp(`^${name}:(.*)$`, 'm').exec(String(info))?.[1] ?? '';
+    if (field('role') !== 'slave') return;
+    if (await this.parts.server.followers?.isFollower(field('master_replid'), source))
+      throw new Error(`${formatHostPort(source)} follows this server; two servers cannot follow each other`);
   }
 
   private addressOf({ host, port }: Endpoint): ServerAddress {

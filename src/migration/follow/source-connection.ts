@@ -92,7 +92,8 @@ export class SourceConnection {
     // A source may not know these. Whether it can be replicated shows in its reply to PSYNC.
     await this.ask(['REPLCONF', 'listening-port', String(listeningPort)]);
     const capabilities = takesDiskless ? ['capa', 'eof', 'capa', 'psync2'] : ['capa', 'psync2'];
-    await this.ask(['REPLCONF', ...capabilities]);
+    // Kvorum as a source refuses PSYNC to its own kind, because its stream has no indexes.
+    await this.ask(['REPLCONF', ...capabilities, 'capa', 'kvorum']);
     // Valkey chooses the format of its file by it.
     await this.ask(['REPLCONF', 'version', NEWEST_VALKEY]);
     const reply = await this.require(['PSYNC', place?.id ?? '?', String(place === undefined ? -1 : place.offset + 1)]);

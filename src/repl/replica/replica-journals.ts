@@ -371,6 +371,11 @@ export class ReplicaJournals implements RowListener {
     return isKnown && !isPending ? undefined : this.untilEntriesWritten(slots);
   }
 
+  /** The stamps of the entries that may be chosen, and have not been written to the rows. */
+  get pendingStamps(): number[] {
+    return [...this.open.values()].flatMap(({ pending }) => (pending === undefined ? [] : [pending.version.stamp]));
+  }
+
   private async untilEntriesWritten(slots: readonly SlotRange[]): Promise<boolean> {
     const { forgotten } = this;
     // `stillness` reads the slots' journals, and waits for pending entries up to a timestamp. No entry is as old as -1,

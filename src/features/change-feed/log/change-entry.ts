@@ -4,7 +4,7 @@
  * ```
  * key     row of this node "changes" | u64 position, a stamp of this node's clock
  * value   u64 bytes of all earlier entries | u8 kind | u8 stored type | u64 stamp | u32 length, row name
- *         for the kind ELEMENTS, to the end: u32 length, key of an element
+ *         for the kinds ELEMENTS and DETAILS, to the end: u32 length, key of an element
  * ```
  */
 
@@ -27,6 +27,13 @@ export const entryKind = {
   MARKERS: 5,
   /** A standalone node has flushed. In place of a row name, the entry has a byte for each physical database. */
   FLUSH: 6,
+  /**
+   * Only for followers: elements of a large collection have changed that consumers do not see, such as pending entries.
+   * Each listed key begins with its tag.
+   */
+  DETAILS: 7,
+  /** Only for followers: any part of the row may have changed, although consumers see no such change. */
+  REWRITTEN: 8,
 } as const;
 
 export interface ChangeEntry {

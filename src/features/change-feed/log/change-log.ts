@@ -27,6 +27,7 @@ import { isMarkRow } from '../../../keyspace/rows/row-name.ts';
 import type { ChangeHook, WrittenRow } from '../../../keyspace/rows/row-writer.ts';
 import { type Hlc, msOfStamp } from '../../../keyspace/versions/hlc.ts';
 import { entryKey, entryKind, EntryWriter, readEntry, type StoredEntry } from './change-entry.ts';
+import { detailsOf, FUNCTIONS_ROW } from './row-details.ts';
 import { changedElements, hasSameModification, kindOfChange } from './row-change.ts';
 
 /** Above all positions. */
@@ -40,6 +41,8 @@ const logState = wire.struct({
   floor: wire.u64,
   /** The last position at which some slot had only one replica, or NEVER while one has. */
   soleUntil: wire.u64,
+  /** The position since which the log has all that followers need. It is missing while there are none. */
+  followedSince: wire.optional(wire.u64),
 });
 type LogState = ReturnType<typeof logState.decode>;
 
@@ -53,8 +56,14 @@ interface Positions {
   readonly reverse?: boolean;
 }
 
+/** What a log is to record: the keys of some prefixes for consumers, and all keys with their details for followers. */
+export interface Recording {
+  readonly prefixes: readonly string[];
+  readonly isFollowed: boolean;
+}
+
 export class ChangeLog implements ChangeHook {
-  stored: LogState = { prefixes: [], floor: 0, soleUntil: 0 };
+  stored: LogState = { prefixes: [], floor: 0, soleUntil: 0, followedSince: undefined };
   /** A row that a bulk copy brings gets no entry if it was last written before this stamp. */
   copiesSince = 0;
   /** Entries above this position were made since the node started. */
@@ -76,6 +85,10 @@ export class ChangeLog implements ChangeHook {
     return this.writer.offset;
   }
 
+  private get isFollowed(): boolean {
+    return this.stored.followedSince !== undefined;
+  }
+
   /** Must be called before any row is written. */
   async load(): Promise<void> {
     this.loadedUpTo = this.hlc.newest;
@@ -94,17 +107,21 @@ export class ChangeLog implements ChangeHook {
     );
   }
 
-  /** Records these prefixes from now on. `isSole` says whether some slot has only one replica. Throws `EngineError`. */
-  follow(wanted: readonly string[], isSole: boolean): void {
+  /** Records what is wanted from now on. `isSole` says whether some slot has only one replica. Throws `EngineError`. */
+  follow({ prefixes: wanted, isFollowed }: Recording, isSole: boolean): void {
     const { stored } = this;
     const wasSole = stored.soleUntil === NEVER;
+    const isOff = wanted.length === 0 && !isFollowed;
     const isSame =
-      wanted.length === stored.prefixes.length && stored.prefixes.every(({ prefix }) => wanted.includes(prefix));
-    if (isSame && (isSole === wasSole || wanted.length === 0)) return;
+      isFollowed === this.isFollowed &&
+      wanted.length === stored.prefixes.length &&
+      stored.prefixes.every(({ prefix }) => wanted.includes(prefix));
+    if (isSame && (isSole === wasSole || isOff)) return;
     const now = this.hlc.next();
     const prefixes = wanted.map((prefix) => ({ prefix, since: Math.min(now, this.sinceOf(prefix)) }));
     const soleUntil = isSole ? NEVER : Math.min(now, stored.soleUntil);
-    this.save({ ...stored, prefixes, soleUntil }, wanted.length === 0 ? now : undefined);
+    const followedSince = isFollowed ? (stored.followedSince ?? now) : undefined;
+    this.save({ ...stored, prefixes, soleUntil, followedSince }, isOff ? now : undefined);
   }
 
   /** Deletes the entries up to a position. Throws `EngineError`. */
@@ -118,33 +135,53 @@ export class ChangeLog implements ChangeHook {
 
   putRow(batch: Batch, row: WrittenRow, isCopy: boolean): void {
     const { key, keyLength, before, after } = row;
-    const database = databaseOfHead(key);
-    if (database === SYSTEM_DATABASE) {
-      if (!hasSameModification(before, after) && isMarkRow(latin1(key, 0, keyLength)))
-        this.writer.describe(entryKind.MARKERS, 0, before.modifiedStamp).put(batch, this.hlc.next(), key, 0, keyLength);
+    if (databaseOfHead(key) === SYSTEM_DATABASE) {
+      if (!hasSameModification(before, after)) this.putSystemRow(batch, key, 0, keyLength, before);
       return;
     }
     if (!this.records(key, 0, keyLength) || (isCopy && after.stamp < this.copiesSince)) return;
     const position = this.hlc.next();
     const elements = changedElements(row, msOfStamp(position));
     const kind = kindOfChange(row, elements, msOfStamp(position));
-    if (kind === undefined) return;
+    if (kind !== undefined) this.putChange(batch, row, { position, kind, elements });
+    const details = this.isFollowed ? detailsOf(row, kind, elements) : undefined;
+    if (details === undefined) return;
+    this.writer
+      .describe(details.kind, after.type, after.modifiedStamp, details.elements)
+      .put(batch, this.hlc.next(), key, 0, keyLength);
+  }
+
+  private putChange(
+    batch: Batch,
+    { key, keyLength, wasLive, after }: WrittenRow,
+    { position, kind, elements }: { position: number; kind: number; elements: readonly Bytes[] | undefined },
+  ): void {
     // A lock on a flushed key writes a tombstone with the version of the flush marker.
     if (
       kind === entryKind.DELETED &&
-      !row.wasLive &&
-      this.state.isFlushed(database, slotOfHead(key), after.modifiedStamp, after.modifiedActor)
+      !wasLive &&
+      this.state.isFlushed(databaseOfHead(key), slotOfHead(key), after.modifiedStamp, after.modifiedActor)
     )
       return;
     this.writer.describe(kind, after.type, after.modifiedStamp, elements).put(batch, position, key, 0, keyLength);
   }
 
   putString(batch: Batch, head: Bytes, start: number, end: number, before: Head, after: Head): void {
-    if (head[start + 2] === SYSTEM_DATABASE || !this.records(head, start, end)) return;
     if (before.type === after.type && hasSameModification(before, after)) return;
-    this.writer
-      .describe(entryKind.WHOLE, after.type, after.modifiedStamp)
-      .put(batch, this.hlc.next(), head, start, end);
+    if (head[start + 2] === SYSTEM_DATABASE) this.putSystemRow(batch, head, start, end, before);
+    else if (this.records(head, start, end)) {
+      this.writer
+        .describe(entryKind.WHOLE, after.type, after.modifiedStamp)
+        .put(batch, this.hlc.next(), head, start, end);
+    }
+  }
+
+  private putSystemRow(batch: Batch, head: Bytes, start: number, end: number, before: Head): void {
+    const row = latin1(head, start, end);
+    if (isMarkRow(row)) this.writer.describe(entryKind.MARKERS, 0, before.modifiedStamp);
+    else if (this.isFollowed && row === FUNCTIONS_ROW) this.writer.describe(entryKind.REWRITTEN, 0, 0);
+    else return;
+    this.writer.put(batch, this.hlc.next(), head, start, end);
   }
 
   putFlush(batch: Batch, databases: ReadonlySet<number>, stamp: number): void {
@@ -202,6 +239,7 @@ export class ChangeLog implements ChangeHook {
   }
 
   private records(head: Bytes, start: number, end: number): boolean {
+    if (this.isFollowed) return true;
     for (const prefix of this.escaped) if (hasPrefix(head, end, prefix, start)) return true;
     return false;
   }
@@ -217,6 +255,6 @@ export class ChangeLog implements ChangeHook {
   private adopt(next: LogState): void {
     this.stored = next;
     this.escaped = next.prefixes.map(({ prefix }) => escapedPrefix(prefix));
-    this.state.changes = next.prefixes.length === 0 ? undefined : this;
+    this.state.changes = next.prefixes.length === 0 && !this.isFollowed ? undefined : this;
   }
 }

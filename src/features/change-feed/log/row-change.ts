@@ -9,7 +9,7 @@ import { MAX_AHEAD_MS } from '../../../keyspace/versions/hlc.ts';
 import { entryKind, NO_ELEMENTS } from './change-entry.ts';
 
 /** A write whose element keys take more than this counts as replacing the collection. */
-const MAX_ELEMENT_BYTES = 256 * 1024;
+export const MAX_ELEMENT_BYTES = 256 * 1024;
 
 /** The feed sends a longer string as its pieces. */
 export const MAX_STRING_BYTES = 1024 * 1024;

@@ -1,0 +1,64 @@
+/** Commands in RESP, as a follower receives them. */
+
+import { bytesOf, joinBytes } from '../../util/bytes.ts';
+
+/** A string is in latin1. */
+export type CommandWord = string | number | bigint | Uint8Array;
+
+const LINE_END = '\r\n';
+
+/** A longer word is referred to, not copied. */
+const COPIED_BYTES = 16 * 1024;
+
+export class EncodedCommands {
+  count = 0;
+  bytes = 0;
+  private parts: Uint8Array[] = [];
+  private text = '';
+
+  /** Words above `COPIED_BYTES` must not change until the commands have been taken and used. */
+  add(words: readonly CommandWord[]): void {
+    this.count++;
+    this.addText(`*${words.length}${LINE_END}`);
+    for (const word of words) {
+      const content = word instanceof Uint8Array ? word : String(word);
+      this.addText(`$${content.length}${LINE_END}`);
+      if (typeof content === 'string') this.addText(content);
+      else this.addBytes(content);
+      this.addText(LINE_END);
+    }
+  }
+
+  /** Adds commands that are encoded already. */
+  addBytes(bytes: Uint8Array): void {
+    if (bytes.length <= COPIED_BYTES) {
+      this.addText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
+      return;
+    }
+    this.endText();
+    this.parts.push(bytes);
+    this.bytes += bytes.length;
+  }
+
+  take(): Uint8Array[] {
+    this.endText();
+    const { parts } = this;
+    this.parts = [];
+    this.count = this.bytes = 0;
+    return parts;
+  }
+
+  takeJoined(): Uint8Array {
+    return joinBytes(this.take());
+  }
+
+  private addText(text: string): void {
+    this.text += text;
+    this.bytes += text.length;
+  }
+
+  private endText(): void {
+    if (this.text !== '') this.parts.push(bytesOf(this.text));
+    this.text = '';
+  }
+}

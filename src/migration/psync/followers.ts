@@ -1,0 +1,147 @@
+/** Accepts or refuses PSYNC, and keeps the sessions of this node's followers. */
+
+import { CommandError } from '../../commands/errors.ts';
+import { formatHostPort, hostIn, type HostPort } from '../../config/cluster-options.ts';
+import { mayReadAll } from '../../dispatch/acl/key-access.ts';
+import type { Client } from '../../dispatch/client.ts';
+import type {
+  FollowerControl,
+  FollowerCounts,
+  FollowerFacts,
+  Greeting,
+  StreamOffset,
+} from '../../dispatch/follower-control.ts';
+import type { TlsIdentity } from '../../env/env.ts';
+import type { FeedDeps } from '../../features/change-feed/feed.ts';
+import type { Jobs } from '../../util/jobs.ts';
+import { type Abilities, abilitiesOf, TELLING_COMMANDS } from './abilities.ts';
+import { randomName } from './first-copy.ts';
+import { probe } from './probe.ts';
+import type { Checkpoint, FollowerRecord, Records } from './records.ts';
+import { Session, type SessionStart } from './session.ts';
+
+const TICK_MS = 1_000;
+
+/** The commands of a server that is Kvorum, and of one that is Redis 7 or newer. */
+const OF_KVORUM = 'KV.GET';
+const OF_REDIS_7 = 'FCALL';
+
+const NOT_ALL_KEYS = 'NOPERM a follower needs read access to all keys';
+const IS_FOLLOWING = 'NOMASTERLINK this server follows a source itself, and has no followers until it is promoted';
+const IS_KVORUM = 'ERR a follower that is Kvorum reads the keys in rounds, which copies the indexes too';
+const IS_OLD = 'ERR a follower must be Redis 7.0 or newer, or Valkey';
+
+export interface FollowersDeps {
+  readonly feed: FeedDeps;
+  readonly records: Records;
+  readonly jobs: Jobs;
+  /** Returns the identity with which this node opens a TLS connection. */
+  tls(): TlsIdentity;
+}
+
+export class Followers implements FollowerControl {
+  readonly counts: FollowerCounts = { copies: 0, resumed: 0, notResumed: 0, sentBytes: 0 };
+  private readonly deps: FollowersDeps;
+  private readonly sessions = new Map<Client, { readonly session: Session; readonly ended: Promise<void> }>();
+  private readonly startedMs: number;
+
+  constructor(deps: FollowersDeps) {
+    this.deps = deps;
+    this.startedMs = deps.feed.server.env.clock.wallMs();
+  }
+
+  list(): FollowerFacts[] {
+    return [...this.sessions].flatMap(([{ connection }, { session }]) => (connection.isOpen ? [session.facts] : []));
+  }
+
+  async accept(client: Client, greeting: Greeting, from: StreamOffset): Promise<void> {
+    const { feed, records } = this.deps;
+    const { server } = feed;
+    if (!mayReadAll(client, 'psync')) throw new CommandError(NOT_ALL_KEYS);
+    if (server.following.isOn) throw new CommandError(IS_FOLLOWING);
+    const address = { host: greeting.host ?? hostIn(client.connection.peer), port: greeting.port ?? 0 };
+    const abilities = await this.abilitiesAt(address, greeting, client);
+    const record: FollowerRecord = {
+      id: randomName(server),
+      address: formatHostPort(address),
+      abilities: JSON.stringify(abilities),
+      seenMs: server.env.clock.wallMs(),
+    };
+    for (const { session } of this.sessions.values())
+      if (session.start.record.id === from.id) session.end('it has connected again');
+    const earlier = (await records.all()).find(({ id }) => id === from.id);
+    const checkpoint = earlier?.abilities === record.abilities ? this.checkpointFor(from, earlier) : undefined;
+    await records.begin(record);
+    const takesUnsizedFile = greeting.capabilities.has('eof');
+    this.serve({ client, address, abilities, takesUnsizedFile, record, from, checkpoint });
+  }
+
+  acknowledge(client: Client, offset: number): void {
+    this.sessions.get(client)?.session.acknowledge(offset);
+  }
+
+  async isFollower(id: string, address: HostPort): Promise<boolean> {
+    // It adopts the id only when it has loaded its copy.
+    const isCopying = (record: FollowerRecord): boolean =>
+      record.address === formatHostPort(address) && record.finalOffset === undefined;
+    return (await this.deps.records.all()).some((record) => record.id === id || isCopying(record));
+  }
+
+  /** Resolves when the places of the followers are stored. */
+  async endAll(reason: string): Promise<void> {
+    const all = [...this.sessions.values()];
+    for (const { session } of all) session.end(reason);
+    await Promise.all(all.map(({ ended }) => ended));
+  }
+
+  private async abilitiesAt(address: HostPort, greeting: Greeting, { connection }: Client): Promise<Abilities> {
+    const { env } = this.deps.feed.server;
+    if (greeting.capabilities.has('kvorum')) throw new CommandError(IS_KVORUM);
+    const tls = connection.portKind.isTls ? { tls: this.deps.tls() } : {};
+    const probed =
+      address.port === 0
+        ? { failure: 'it has named no port' }
+        : await probe(env, { ...address, ...tls }, [OF_KVORUM, OF_REDIS_7, ...TELLING_COMMANDS]);
+    // Earlier releases of Kvorum give a version, as Valkey does. For any other follower, this is a proxy's way back here.
+    const isKvorum = 'commands' in probed && probed.commands.has(OF_KVORUM);
+    if (isKvorum && greeting.version !== undefined) throw new CommandError(IS_KVORUM);
+    if ('commands' in probed && !isKvorum) {
+      if (!probed.commands.has(OF_REDIS_7)) throw new CommandError(IS_OLD);
+      return abilitiesOf(greeting, probed.commands);
+    }
+    env.log.warn('could not ask a follower which types it has, so it gets only those of Redis 7', {
+      follower: formatHostPort(address),
+      reason: 'failure' in probed ? probed.failure : 'the server at its address is Kvorum',
+    });
+    return abilitiesOf(greeting, new Set());
+  }
+
+  /** Returns undefined if the follower is behind the checkpoint, or may have writes that this server has lost. */
+  private checkpointFor({ offset }: StreamOffset, record: FollowerRecord): Checkpoint | undefined {
+    const { checkpoint, finalOffset, seenMs } = record;
+    if (checkpoint === undefined || offset < checkpoint.offset || offset > (finalOffset ?? Infinity)) return undefined;
+    // Without replicas, a disk that was rolled back has a record that looks like the one after a crash.
+    const mayBeOutdated = finalOffset === undefined && seenMs < this.startedMs;
+    return mayBeOutdated && this.deps.feed.roster()?.isSole !== false ? undefined : checkpoint;
+  }
+
+  private serve(start: SessionStart): void {
+    const { feed, records, jobs } = this.deps;
+    const { client } = start;
+    client.isFollower = true;
+    client.noteFeeds();
+    // A reply would become a part of the stream.
+    client.connection.setReplyMode('off');
+    jobs.job({ name: 'followers', priority: 'high' }, async (job) => {
+      const session = new Session({ feed, records, counts: this.counts }, start, job);
+      const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true };
+      // The next tick stores the place if this one cannot.
+      const ticker = jobs.every(ticks, () => session.tick().catch(() => undefined));
+      const ended = session.run();
+      this.sessions.set(client, { session, ended });
+      await ended;
+      ticker.cancel();
+      this.sessions.delete(client);
+    });
+  }
+}

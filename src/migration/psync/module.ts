@@ -1,0 +1,55 @@
+/** Lets Redis and Valkey follow this server (docs/design/followers.md). */
+
+import type { Metric } from '../../admin/metrics/exposition.ts';
+import { formatHostPort } from '../../config/cluster-options.ts';
+import type { FollowerFacts } from '../../dispatch/follower-control.ts';
+import { FOLLOWER_CONTROL } from '../../dispatch/node-services.ts';
+import { changesModule } from '../../features/change-feed/module.ts';
+import { defineModule } from '../../kernel/module.ts';
+import { callerTls } from '../../kernel/tls.ts';
+import { sharedValuesModule } from '../../wiring/shared-values/module.ts';
+import { removeSpools } from './first-copy.ts';
+import { Followers } from './followers.ts';
+import { followerRead } from './reads/command.ts';
+import { Records } from './records.ts';
+
+export const followersModule = defineModule({
+  name: 'followers',
+  needs: { changes: changesModule, sharedValues: sharedValuesModule },
+  dataCommands: [followerRead],
+  create(kernel, { changes }) {
+    const { server, jobs, hooks, config, env } = kernel;
+    const records = new Records(kernel);
+    const followers = new Followers({ feed: changes.deps, records, jobs, tls: () => callerTls(config, env.disk) });
+    hooks.provide(FOLLOWER_CONTROL, followers);
+    return {
+      start: () => removeSpools(server),
+      drain: () => followers.endAll('this node stops'),
+      metrics: () => metricsOf(followers.list()),
+    };
+  },
+});
+
+function metricsOf(followers: readonly FollowerFacts[]): Metric[] {
+  const gauge = (name: string, help: string, valueOf: (facts: FollowerFacts) => number): Metric => ({
+    name,
+    type: 'gauge',
+    help,
+    samples: followers
+      .map((facts) => ({ labels: { follower: formatHostPort(facts) }, value: valueOf(facts) }))
+      .filter(({ value }) => value >= 0),
+  });
+  return [
+    gauge('kvorum_follower_online', 'Whether the follower has loaded its copy.', ({ isOnline }) => Number(isOnline)),
+    gauge(
+      'kvorum_follower_lag_seconds',
+      'The follower has confirmed all writes that are older than this.',
+      ({ lagMs }) => lagMs / 1000,
+    ),
+    gauge(
+      'kvorum_follower_left_out',
+      'The keys and indexes that the follower lacks, wholly or partly.',
+      ({ leftOut }) => leftOut,
+    ),
+  ].filter(({ samples }) => samples.length > 0);
+}

@@ -1,0 +1,46 @@
+/**
+ * Finds out which commands a follower has, since its handshake does not name its modules, and a value of an unknown type
+ * would make it exit. This node connects to the follower's own port, as Sentinel does, and sends each command without
+ * arguments. A server rejects that in one of two ways, even before a login, so no password is needed and nothing runs.
+ */
+
+import type { HostPort } from '../../config/cluster-options.ts';
+import { type Env, messageOf, type TlsIdentity } from '../../env/env.ts';
+import { wordsOf } from '../command-stream.ts';
+import { RemoteError, type RemoteReply, RemoteServer } from '../remote-server.ts';
+
+const PROBE_MS = 2_000;
+
+export type Probed = { readonly commands: ReadonlySet<string> } | { readonly failure: string };
+
+/** Returns those of the commands that the follower has. They must all need arguments. */
+export async function probe(
+  { network, timers }: Pick<Env, 'network' | 'timers'>,
+  address: HostPort & { readonly tls?: TlsIdentity },
+  commands: readonly string[],
+): Promise<Probed> {
+  try {
+    const server = await RemoteServer.open(network, { ...address, user: '', password: '', connectMs: PROBE_MS });
+    const timer = timers.after(PROBE_MS, () => server.close());
+    try {
+      const replies: RemoteReply[] = [];
+      for (const name of ['ROLE', ...commands]) await server.ask(wordsOf([name]), (reply) => replies.push(reply));
+      await server.drain();
+      return verdictOf(replies, commands);
+    } finally {
+      timer.cancel();
+      server.close();
+    }
+  } catch (error) {
+    return { failure: messageOf(error) };
+  }
+}
+
+function verdictOf([role, ...replies]: readonly RemoteReply[], commands: readonly string[]): Probed {
+  // Behind a proxy or a port mapping, another server may have the address.
+  if (Array.isArray(role) && String(role[0]) !== 'slave') return { failure: 'the server at its address is no replica' };
+  const errors = replies.map((reply) => (reply instanceof RemoteError ? reply.message : ''));
+  const odd = errors.find((error) => !/^ERR (?:unknown command|wrong number of arguments)/.test(error));
+  if (odd !== undefined) return { failure: `it replied: ${odd}` };
+  return { commands: new Set(commands.filter((_, i) => errors[i]?.startsWith('ERR wrong') === true)) };
+}

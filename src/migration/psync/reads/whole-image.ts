@@ -1,0 +1,62 @@
+/** Reads a whole key for a follower. All functions require a live row, and throw `Miss`. */
+
+import { List } from '../../../commands/collections/list-row.ts';
+import { dataTypeOf } from '../../../commands/families.ts';
+import { valueOfRow } from '../../../commands/keys/rdb-row.ts';
+import { Stream } from '../../../commands/streams/stream-row.ts';
+import { ELEMENT } from '../../../keyspace/cells/elements.ts';
+import { hasElements, headFlag, rowType } from '../../../keyspace/rows/head.ts';
+import type { Row } from '../../../keyspace/rows/row.ts';
+import type { View } from '../../../keyspace/rows/view.ts';
+import { liveValues } from '../../../keyspace/versions/siblings.ts';
+import { dumpValue } from '../../../rdb/payload.ts';
+import { canHold, isEmpty } from '../../../rdb/value.ts';
+import { type Abilities, formatIn } from '../abilities.ts';
+import { NO_FIELD_EXPIRY } from './element-commands.ts';
+import { imageForm, type KeyImage, NO_IMAGE } from './key-image.ts';
+import { listOutline } from './list-commands.ts';
+import { streamLoss, streamOutline } from './stream-commands.ts';
+
+/** Many keys of up to this size are read at once, and larger ones one by one. */
+const SMALL_BYTES = 64 * 1024;
+const SMALL_ELEMENTS = 256;
+
+export function isInCells(row: Row): boolean {
+  return (row.before.flags & headFlag.CELLS) !== 0;
+}
+
+export function isSmall(view: View, row: Row): boolean {
+  if (!hasElements(row.type)) return view.stringLength(row) <= SMALL_BYTES;
+  if (!isInCells(row)) return true;
+  const elements = view.elements(row);
+  if (elements.count > SMALL_ELEMENTS || dataTypeOf(row.type) !== undefined) return false;
+  let bytes = 0;
+  elements.each(ELEMENT, {}, (key, value) => (bytes += key.length + value.length) <= SMALL_BYTES);
+  return bytes <= SMALL_BYTES;
+}
+
+/** Returns the image without its form and body. */
+export function frontOf(view: View, row: Row): KeyImage {
+  const image = { ...NO_IMAGE, expiresAtMs: Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER) };
+  if (!isInCells(row)) return image;
+  if (row.type === rowType.LIST) return { ...image, outline: listOutline(new List(view.elements(row))) };
+  if (row.type !== rowType.STREAM) return image;
+  return { ...image, outline: streamOutline(new Stream(view.elements(row)), view.nowMs) };
+}
+
+export function wholeImage(view: View, row: Row, abilities: Abilities): KeyImage {
+  const value = valueOfRow(view, row);
+  const front = frontOf(view, row);
+  if (value.kind === 'string') return { ...front, form: imageForm.STRING, loss: siblingLoss(view, row), body: value.value };
+  // All fields of a hash may have expired.
+  if (isEmpty(value)) return NO_IMAGE;
+  const format = formatIn(abilities);
+  const hashLoss = canHold(format, value) ? '' : NO_FIELD_EXPIRY;
+  const loss = value.kind === 'stream' ? streamLoss(new Stream(view.elements(row)), abilities, view.nowMs) : hashLoss;
+  return { ...front, form: imageForm.PAYLOAD, loss, body: dumpValue(value, format) };
+}
+
+function siblingLoss(view: View, row: Row): string {
+  if (row.isInPieces || (row.link === undefined && (row.before.flags & headFlag.SIBLINGS) === 0)) return '';
+  return liveValues(view.siblings(row), view.nowMs).length > 1 ? 'the follower has only the newest sibling' : '';
+}

@@ -1,0 +1,242 @@
+/**
+ * Serves one connection of a follower: the reply to PSYNC, the first copy unless it resumes, and then the stream.
+ *
+ * Invariant: the stored record has a checkpoint that the follower has confirmed. The bytes after it are not kept. A
+ * follower that resumes gets other commands, which lead to the same keys, and so it gets a new replication id.
+ */
+
+import type { HostPort } from '../../config/cluster-options.ts';
+import { mayReadAll } from '../../dispatch/acl/key-access.ts';
+import type { Client } from '../../dispatch/client.ts';
+import type { FollowerCounts, FollowerFacts, StreamOffset } from '../../dispatch/follower-control.ts';
+import { messageOf, monotonicMs } from '../../env/env.ts';
+import type { FeedDeps } from '../../features/change-feed/feed.ts';
+import { FOLLOWER_SCOPE, type LogPlace, LogReader, LostPlace } from '../../features/change-feed/log-reader.ts';
+import { bytesOf } from '../../util/bytes.ts';
+import type { JobContext } from '../../util/jobs.ts';
+import type { Abilities } from './abilities.ts';
+import { ChangeStream, POLL_MS, type Round } from './change-stream.ts';
+import { Confirmations, placeIn, type SentRound } from './confirmations.ts';
+import { sendSized, sendUnsized } from './first-copy.ts';
+import { Flushes } from './flushes.ts';
+import { FollowerKeys, lossText } from './follower-keys.ts';
+import { Output } from './output.ts';
+import type { Checkpoint, FollowerRecord, Records } from './records.ts';
+import { SourceReads } from './source-reads.ts';
+
+const PING_MS = 1_000;
+
+export interface SessionDeps {
+  readonly feed: FeedDeps;
+  readonly records: Records;
+  readonly counts: FollowerCounts;
+}
+
+export interface SessionStart {
+  readonly client: Client;
+  readonly address: HostPort;
+  readonly abilities: Abilities;
+  readonly takesUnsizedFile: boolean;
+  /** It is stored already. */
+  readonly record: FollowerRecord;
+  /** Where the follower is, and the checkpoint before that if it may resume. */
+  readonly from: StreamOffset;
+  readonly checkpoint: Checkpoint | undefined;
+}
+
+export class Session {
+  readonly start: SessionStart;
+  private readonly deps: SessionDeps;
+  private readonly job: JobContext;
+  private readonly logs: LogReader;
+  private readonly reads: SourceReads;
+  private readonly flushes: Flushes;
+  private readonly output: Output;
+  private readonly keys: FollowerKeys;
+  private readonly confirmations = new Confirmations();
+  private isStreaming = false;
+  private heard: { readonly bytes: number; readonly atMs: number };
+  private pingedMs = 0;
+  private failure: string | undefined = undefined;
+  /** The last change of the record. Each waits for the one before it. */
+  private saving: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: SessionDeps, start: SessionStart, job: JobContext) {
+    this.deps = deps;
+    this.start = start;
+    this.job = job;
+    const { feed, counts } = deps;
+    const { server } = feed;
+    this.logs = new LogReader(feed, FOLLOWER_SCOPE);
+    this.reads = new SourceReads({ ...feed, job, abilities: start.abilities, onFailure: () => this.keepAlive() });
+    this.flushes = new Flushes(server, this.reads, job);
+    this.output = new Output({ connection: start.client.connection, store: server.keyspace.store, job, counts });
+    this.keys = new FollowerKeys((what) => this.reportLoss(what));
+    this.heard = { bytes: 0, atMs: this.nowMs() };
+  }
+
+  get facts(): FollowerFacts {
+    const { offset, completeAtMs } = this.confirmations;
+    const { named, others } = this.keys.losses;
+    const indexes = this.indexLosses();
+    return {
+      ...this.start.address,
+      id: this.start.record.id,
+      offset: offset ?? 0,
+      sentOffset: this.output.offset,
+      isOnline: offset !== undefined,
+      silentSeconds: Math.floor((this.nowMs() - this.heard.atMs) / 1000),
+      copiedKeys: this.keys.copied,
+      lagMs: completeAtMs === undefined ? -1 : Math.ceil(this.nowMs() - completeAtMs),
+      leftOut: named.length + others + indexes.length,
+      leftOutText: [...named.map(lossText), ...indexes].join('; '),
+    };
+  }
+
+  /** Resolves when the connection has ended. */
+  async run(): Promise<void> {
+    const { log } = this.deps.feed.server.env;
+    const follower = this.start.record.address;
+    try {
+      await this.stream((await this.resume()) ?? (await this.copy()));
+    } catch (error) {
+      if (error instanceof LostPlace) this.confirmations.forget();
+      log.warn('a follower is disconnected', { event: 'link', follower, reason: this.failure ?? messageOf(error) });
+    }
+    this.start.client.connection.close();
+    await this.save({ finalOffset: this.output.offset }).catch((error: unknown) => {
+      log.warn('the place of a follower could not be stored', { follower, reason: messageOf(error) });
+    });
+  }
+
+  acknowledge(offset: number): void {
+    if (this.isStreaming) this.confirmations.acknowledge(offset);
+  }
+
+  /** Called every second. It ends a connection that must not go on, and stores the follower's place. */
+  async tick(): Promise<void> {
+    const { config, following } = this.deps.feed.server;
+    const { client } = this.start;
+    // Until it has loaded its copy, a follower shows that it is alive by reading, or with empty lines.
+    const { bytesIn, bytesOut } = client.connection.counters();
+    const bytes = bytesIn + (this.confirmations.offset === undefined ? bytesOut : 0);
+    if (bytes !== this.heard.bytes) this.heard = { bytes, atMs: this.nowMs() };
+    if (this.nowMs() - this.heard.atMs > config.get('repl-timeout') * 1000) this.end('it was silent for repl-timeout');
+    else if (!mayReadAll(client, 'psync')) this.end('its user may no longer read all keys');
+    else if (following.isOn) this.end('this server now follows a source itself');
+    else if (client.connection.isOpen) await this.save({});
+  }
+
+  end(reason: string): void {
+    this.failure ??= reason;
+    this.start.client.connection.close();
+  }
+
+  /** Returns the place at which the stream goes on, or undefined if the follower has missed more than the logs supply. */
+  private async resume(): Promise<LogPlace | undefined> {
+    const { logs, reads, flushes, output } = this;
+    const { checkpoint, from, record } = this.start;
+    await flushes.readAll();
+    if (checkpoint?.flushDigest !== flushes.digest) return undefined;
+    const place = placeIn(checkpoint);
+    try {
+      await reads.retrying(async () => logs.next(place, await logs.rosterFor(place), 1));
+    } catch (error) {
+      if (error instanceof LostPlace) return undefined;
+      throw error;
+    }
+    output.offset = from.offset;
+    this.keys.resumeWith(checkpoint.losses);
+    this.confirmations.resumeAt(this.sentRound({ place, completeAtMs: undefined }, from.offset));
+    // The follower adopts the new id at once, and needs its checkpoint if the connection breaks again.
+    await reads.retrying(() => this.save({}));
+    await output.write(bytesOf(`+CONTINUE ${record.id}\r\n`));
+    this.isStreaming = true;
+    this.deps.counts.resumed++;
+    this.logEvent('a follower has resumed');
+    return place;
+  }
+
+  /** Returns the place at which the stream begins. */
+  private async copy(): Promise<LogPlace> {
+    const { reads, keys, output, confirmations } = this;
+    const { counts, feed } = this.deps;
+    const { record, from, abilities, takesUnsizedFile } = this.start;
+    counts.copies++;
+    if (from.id !== '?') counts.notResumed++;
+    const place = await reads.retrying(() => this.logs.start());
+    await output.write(bytesOf(`+FULLRESYNC ${record.id} 0\r\n`));
+    this.logEvent('sending all keys to a follower');
+    for (const loss of this.indexLosses()) this.reportLoss(loss);
+    await (takesUnsizedFile ? sendUnsized : sendSized)({ server: feed.server, reads, keys, output, abilities });
+    this.isStreaming = true;
+    confirmations.sent(this.sentRound({ place, completeAtMs: undefined }, 0));
+    // Commands right behind the file's mark would hide it from the follower.
+    while (takesUnsizedFile && confirmations.offset === undefined) {
+      output.check();
+      await this.job.sleep(POLL_MS);
+    }
+    this.logEvent('a follower has all keys, and now gets their changes', { keys: keys.copied });
+    return place;
+  }
+
+  private async stream(place: LogPlace): Promise<never> {
+    const { job, logs, reads, flushes, keys, output } = this;
+    const stream = new ChangeStream({ server: this.deps.feed.server, job, logs, reads, flushes, keys, output }, place);
+    // The follower need not acknowledge the pings behind this offset.
+    let changesEnd = output.offset;
+    for (;;) {
+      const { offset } = output;
+      const round = await stream.round();
+      if (output.offset > offset) {
+        changesEnd = output.offset;
+        output.add(['REPLCONF', 'GETACK', '*']);
+      }
+      this.confirmations.sent(this.sentRound(round, changesEnd));
+      await this.keepAlive();
+      await (round.hasMore ? job.rest() : job.sleep(POLL_MS));
+    }
+  }
+
+  /** Must be called between commands. */
+  private async keepAlive(): Promise<void> {
+    if (this.isStreaming && this.nowMs() - this.pingedMs >= PING_MS) {
+      this.pingedMs = this.nowMs();
+      this.output.add(['PING']);
+    }
+    await this.output.flush();
+  }
+
+  private sentRound({ place, completeAtMs }: Omit<Round, 'hasMore'>, offset: number): SentRound {
+    return { place, completeAtMs, offset, flushDigest: this.flushes.digest, losses: this.keys.losses };
+  }
+
+  private save(end: Pick<FollowerRecord, 'finalOffset'>): Promise<void> {
+    const saved = this.saving.then(() => {
+      const { record, from } = this.start;
+      const { checkpoint, offset } = this.confirmations;
+      const seenMs = this.deps.feed.server.env.clock.wallMs();
+      // A follower that has acknowledged anything has given up its earlier id.
+      const obsolete = offset === undefined ? undefined : from.id;
+      return this.deps.records.renew({ ...record, ...end, ...(checkpoint && { checkpoint }), seenMs }, obsolete);
+    });
+    this.saving = saved.catch(() => undefined);
+    return saved;
+  }
+
+  private indexLosses(): string[] {
+    return this.deps.feed.server.indexCatalog.saved().map(({ name }) => `index ${JSON.stringify(name)}: no index is copied`);
+  }
+
+  private reportLoss(what: string): void {
+    this.deps.feed.server.env.log.warn('a follower lacks some data', { follower: this.start.record.address, what });
+  }
+
+  private logEvent(message: string, fields = {}): void {
+    this.deps.feed.server.env.log.info(message, { event: 'link', follower: this.start.record.address, ...fields });
+  }
+
+  private nowMs(): number {
+    return monotonicMs(this.deps.feed.server.env.clock);
+  }
+}
