@@ -32,7 +32,11 @@ export class SharedValues {
   }
 
   /** Defines a value that is stored as JSON, and is `initial` until its first change. */
-  json<T>(name: string, initial: T, options: Pick<SharedSpec<T>, 'isAnnounced' | 'isPolled' | 'leadsToFreeing'> = {}): SharedValue<T> {
+  json<T>(
+    name: string,
+    initial: T,
+    options: Pick<SharedSpec<T>, 'isAnnounced' | 'isPolled' | 'leadsToFreeing'> = {},
+  ): SharedValue<T> {
     return this.define<T>({
       ...options,
       name,

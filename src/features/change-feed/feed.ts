@@ -112,7 +112,11 @@ export class Feed {
   }
 
   /** Returns the flushes as changes, and the changed keys as the tasks of the cursor. */
-  private async findChanged(cursor: FeedCursor, { place, entries, hasMore }: LogStep, reads: ChosenReads): Promise<FeedPage> {
+  private async findChanged(
+    cursor: FeedCursor,
+    { place, entries, hasMore }: LogStep,
+    reads: ChosenReads,
+  ): Promise<FeedPage> {
     const { keyspace } = this.deps.server;
     const tasks = tasksOf(entries, (physical) => keyspace.logicalDatabase(physical));
     return { cursor: { ...cursor, ...place, tasks }, changes: await this.flushesOf(entries, reads), hasMore };

@@ -73,7 +73,9 @@ export async function readLogPage(
   const isWanted = ({ kind, row }: ChangeEntry): boolean =>
     isForFollower ||
     kind === entryKind.FLUSH ||
-    (kind < entryKind.DETAILS && hasSlot(scope, slotOfRow(row)) && (kind === entryKind.MARKERS || row.startsWith(prefix, KEY_AT)));
+    (kind < entryKind.DETAILS &&
+      hasSlot(scope, slotOfRow(row)) &&
+      (kind === entryKind.MARKERS || row.startsWith(prefix, KEY_AT)));
   // These are read in the tick in which the walk takes its snapshot.
   const { floor, soleUntil, followedSince = NEVER } = changeLog.stored;
   const unwrittenSince = isForFollower ? host.unwrittenSince() : undefined;

@@ -76,7 +76,9 @@ async function setup(_view: View, args: Args, context: RestoreContext): Promise<
   const hasSurplus = (isExact && inForce.size > policies.length) || hasFollowers(cluster?.topology?.policies ?? []);
   if (!hasSurplus && policies.every((policy) => inForce.has(JSON.stringify(policy)))) return OK;
   return await must(rows, 'a cluster is configured').changePolicies((before) => [
-    ...withoutFollowers(before).filter(({ prefix }) => !isExact && !policies.some((policy) => policy.prefix === prefix)),
+    ...withoutFollowers(before).filter(
+      ({ prefix }) => !isExact && !policies.some((policy) => policy.prefix === prefix),
+    ),
     ...policies,
   ]);
 }

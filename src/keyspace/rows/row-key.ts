@@ -21,7 +21,14 @@ import { crc16, OPEN_BRACE, SLOT_MASK, slotOf } from '../../schema/slot.ts';
 export const SYSTEM_DATABASE = 255;
 
 /** The keys of the system database that describe a cluster's nodes and their work, so that a restore leaves them out. */
-export const CLUSTER_STATE_KEYS: readonly string[] = ['following', 'weak-writes', 'deletions', 'settings', 'replaced', 'followers'];
+export const CLUSTER_STATE_KEYS: readonly string[] = [
+  'following',
+  'weak-writes',
+  'deletions',
+  'settings',
+  'replaced',
+  'followers',
+];
 
 /** First two bytes of the expiry index: one more than the last slot. */
 export const EXPIRY_PREFIX = 0x4000;

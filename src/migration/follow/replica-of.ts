@@ -202,7 +202,7 @@ export class ReplicaOf implements TransferControl {
       if (isMember || String(info).includes(`run_id:${server.runId}`)) {
         throw new Error(`${formatHostPort(source)} is this node, or a member of its cluster`);
       }
-      for (const master of masters) await this.refuseCycle(connections, master);
+      await this.refuseCycle(connections, source);
       await this.parts.directives.compare(connections, masters, true);
     } finally {
       connections.close();

@@ -85,7 +85,9 @@ export class ChangeStream {
     const { place } = this;
     if (monotonicMs(server.env.clock) - this.witnessedMs < WITNESS_MS) return;
     this.witnessedMs = monotonicMs(server.env.clock);
-    const witnesses = await reads.retrying(async () => logs.nextWitnesses(place.witnesses, await logs.rosterFor(place)));
+    const witnesses = await reads.retrying(async () =>
+      logs.nextWitnesses(place.witnesses, await logs.rosterFor(place)),
+    );
     this.place = { ...place, witnesses };
   }
 
@@ -181,7 +183,8 @@ export class ChangeStream {
     keys.note(wanted, image);
     output.select(wanted.database);
     if (form === imageForm.COMMANDS) output.addEncoded(body);
-    else if (form === imageForm.STRING) output.add(['SET', key, body, ...(expiresAtMs > 0 ? ['PXAT', expiresAtMs] : [])]);
+    else if (form === imageForm.STRING)
+      output.add(['SET', key, body, ...(expiresAtMs > 0 ? ['PXAT', expiresAtMs] : [])]);
     else if (form === imageForm.PAYLOAD) output.add(['RESTORE', key, expiresAtMs, body, 'REPLACE', 'ABSTTL']);
     else output.add(['DEL', key]);
   }

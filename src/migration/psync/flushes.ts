@@ -53,7 +53,8 @@ export class Flushes {
     for (let at = 0; at < rows.length; at += READS_AT_ONCE) {
       const some = rows.slice(at, at + READS_AT_ONCE);
       for (const [i, marks] of (await this.reads.flushMarkers(some)).entries()) {
-        for (const { database, mark } of marks) if (this.raise(`${some[i]}${database}`, mark.stamp)) flushed.add(database);
+        for (const { database, mark } of marks)
+          if (this.raise(`${some[i]}${database}`, mark.stamp)) flushed.add(database);
       }
       await this.job.rest();
     }

@@ -113,6 +113,8 @@ export class Records {
     const left = await this.value.change((records) => records.filter((record) => !this.hasExpired(record)));
     if (left.length > 0 || !this.isRecording) return;
     throwIfError(await changePolicies(this.server, withoutFollowers));
-    this.server.env.log.info('no follower has been connected for repl-backlog-ttl; changes are no longer kept for them');
+    this.server.env.log.info(
+      'no follower has been connected for repl-backlog-ttl; changes are no longer kept for them',
+    );
   }
 }

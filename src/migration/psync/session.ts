@@ -225,7 +225,9 @@ export class Session {
   }
 
   private indexLosses(): string[] {
-    return this.deps.feed.server.indexCatalog.saved().map(({ name }) => `index ${JSON.stringify(name)}: no index is copied`);
+    return this.deps.feed.server.indexCatalog
+      .saved()
+      .map(({ name }) => `index ${JSON.stringify(name)}: no index is copied`);
   }
 
   private reportLoss(what: string): void {

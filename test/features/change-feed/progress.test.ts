@@ -40,7 +40,7 @@ function pagesOf(ids: number[], upTo: number, more: Record<number, Partial<LogPa
         entries: [],
         isRolledBack: false,
         witness: undefined,
-    unwrittenSince: undefined,
+        unwrittenSince: undefined,
         ...more[id],
       },
     ]),

@@ -38,7 +38,12 @@ function outlineOf(stream: Stream, nowMs: number): Outline {
     lastId: stream.lastId,
     added: stream.added,
     limits: limits === undefined ? '' : `${limits.durationS} ${limits.maxSize}`,
-    groups: Group.all(stream).map(({ number, name, lastId, entriesRead = -1 }) => ({ number, name, lastId, entriesRead })),
+    groups: Group.all(stream).map(({ number, name, lastId, entriesRead = -1 }) => ({
+      number,
+      name,
+      lastId,
+      entriesRead,
+    })),
   };
 }
 

@@ -47,7 +47,8 @@ export function frontOf(view: View, row: Row): KeyImage {
 export function wholeImage(view: View, row: Row, abilities: Abilities): KeyImage {
   const value = valueOfRow(view, row);
   const front = frontOf(view, row);
-  if (value.kind === 'string') return { ...front, form: imageForm.STRING, loss: siblingLoss(view, row), body: value.value };
+  if (value.kind === 'string')
+    return { ...front, form: imageForm.STRING, loss: siblingLoss(view, row), body: value.value };
   // All fields of a hash may have expired.
   if (isEmpty(value)) return NO_IMAGE;
   const format = formatIn(abilities);
