@@ -307,6 +307,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     runs: ['--seed 1 --phases 3 --commands 500'],
     needs: ['redis-server'],
   }),
+  followers: program({
+    about: 'redis-server follows Kvorum under random commands and faults',
+    path: 'test/migration/psync/main',
+    lane: 'alone',
+    runs: ['--seed 1 --commands 1000'],
+    needs: ['redis-server'],
+  }),
   upgrade: program({
     about: 'rolling upgrades from each release',
     path: 'test/released/main',
