@@ -90,6 +90,14 @@ export class SlotMarks {
     for (const slots of this.single) if (slots !== undefined) slots[slot] = undefined;
   }
 
+  /** The slots that have any marker. */
+  get slots(): number[] {
+    const all = [this.every, ...this.single].filter((marks) => marks !== undefined);
+    return Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter((slot) =>
+      all.some((marks) => marks[slot] !== undefined),
+    );
+  }
+
   /** Returns the markers of a slot, by database. */
   list(slot: number): DatabaseMark[] {
     const marks: DatabaseMark[] = [];

@@ -8,12 +8,25 @@ import type { Server } from '../../dispatch/server-state.ts';
 import { type ChangeEntry, entryKind } from '../../features/change-feed/log/change-entry.ts';
 import { markRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
 import { EVERY_DATABASE } from '../../keyspace/state/slot-marks.ts';
-import { SLOT_COUNT } from '../../schema/slot.ts';
+import type { Peers } from '../../cluster/peers.ts';
+import { method } from '../../cluster/rpc.ts';
+import { wire } from '../../util/wire.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import type { JobContext } from '../../util/jobs.ts';
 import type { SourceReads } from './source-reads.ts';
 
 const READS_AT_ONCE = 256;
+
+export const FLUSHED_SLOTS = method({
+  name: 'FLUSHED_SLOTS',
+  number: 232,
+  since: 'next',
+  needs: 'followers',
+  route: "follower's node → all",
+  purpose: 'list the slots that have flush markers',
+  request: wire.nothing,
+  answer: wire.list(wire.u16),
+});
 
 export class Flushes {
   /** Of all markers that have been read. It shows whether a follower that resumes has missed a flush. */
@@ -30,9 +43,11 @@ export class Flushes {
     this.job = job;
   }
 
-  async readAll(): Promise<void> {
+  /** A marker that no member lists now will count as new, which costs only a needless copy. */
+  async readAll(peers: Peers): Promise<void> {
     if (this.server.rows?.isShared !== true) return;
-    await this.read(Array.from({ length: SLOT_COUNT }, (_, slot) => markRowOf(slot)));
+    const lists = await peers.askEach([peers.self, ...peers.others()], FLUSHED_SLOTS, null, { untilLate: true });
+    await this.read([...new Set(lists.flat())].map((slot) => markRowOf(slot)));
   }
 
   /** Returns the logical databases that have been flushed since the last call. */

@@ -9,6 +9,7 @@ import { defineModule } from '../../kernel/module.ts';
 import { callerTls } from '../../kernel/tls.ts';
 import { sharedValuesModule } from '../../wiring/shared-values/module.ts';
 import { removeSpools } from './first-copy.ts';
+import { FLUSHED_SLOTS } from './flushes.ts';
 import { Followers } from './followers.ts';
 import { followerRead } from './reads/command.ts';
 import { Records } from './records.ts';
@@ -16,11 +17,13 @@ import { Records } from './records.ts';
 export const followersModule = defineModule({
   name: 'followers',
   needs: { changes: changesModule, sharedValues: sharedValuesModule },
+  methods: [FLUSHED_SLOTS],
   dataCommands: [followerRead],
   create(kernel, { changes }) {
-    const { server, jobs, hooks, config, env } = kernel;
+    const { server, jobs, hooks, config, env, peers } = kernel;
     const records = new Records(kernel);
     const followers = new Followers({ feed: changes.deps, records, jobs, tls: () => callerTls(config, env.disk) });
+    peers.serve(FLUSHED_SLOTS, () => server.keyspace.state.slotMarks.slots);
     hooks.provide(FOLLOWER_CONTROL, followers);
     return {
       start: () => removeSpools(server),

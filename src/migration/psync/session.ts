@@ -136,7 +136,7 @@ export class Session {
   private async resume(): Promise<LogPlace | undefined> {
     const { logs, reads, flushes, output } = this;
     const { checkpoint, from, record } = this.start;
-    await flushes.readAll();
+    await flushes.readAll(this.deps.feed.peers);
     if (checkpoint?.flushDigest !== flushes.digest) return undefined;
     const place = placeIn(checkpoint);
     try {

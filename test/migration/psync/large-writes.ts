@@ -8,7 +8,19 @@ type Words = string[];
 export const REACHES = ['redis 7', 'field expiry', 'redis 8.8'] as const;
 export type Reach = (typeof REACHES)[number];
 
-const KINDS = ['hash', 'set', 'zset', 'list', 'list', 'stream', 'stream', 'stream', 'string', 'array', 'vectors'] as const;
+const KINDS = [
+  'hash',
+  'set',
+  'zset',
+  'list',
+  'list',
+  'stream',
+  'stream',
+  'stream',
+  'string',
+  'array',
+  'vectors',
+] as const;
 type Kind = (typeof KINDS)[number];
 
 export class LargeWrites {
@@ -162,7 +174,7 @@ export class LargeWrites {
 
   private vectors(key: string): Words {
     const values = Array.from({ length: 8 }, () => String(this.random.between(-99, 99) / 7));
-    const add = ['VADD', key, 'VALUES', '8', ...values, this.name(), key.endsWith('0') ? 'NOQUANT' : 'Q8'];
+    const add = ['VADD', key, 'VALUES', '8', ...values, this.name(), { 0: 'NOQUANT', 1: 'Q8' }[key.slice(-1)] ?? 'BIN'];
     return this.random.pick([
       add,
       [...add, 'SETATTR', `{"n":${this.number(9)}}`],

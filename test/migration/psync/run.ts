@@ -78,6 +78,7 @@ class Run {
     await this.write(Promise.resolve());
     const start = async (): Promise<void> => {
       for (const program of programs) this.followers.push(await startFollower(this.source, program));
+      for (const follower of this.followers) await untilConfirmed(this.source, follower, TIMEOUT_MS);
     };
     for (let phase = 0; phase < phases; phase++) {
       const [name, fault] = faults[(phase - 1) % faults.length] ?? ['the first copy', start];
@@ -151,7 +152,9 @@ class Run {
       const words = random.chance(0.6) ? large.next() : small.next();
       const text = words.join(' ');
       const isRareFlush = /^FLUSH/i.test(text) && random.chance(0.8);
-      return isRareFlush || BEYOND[reach].test(text) || (reach !== 'redis 7' && OTHER_DATABASE.test(text)) ? next() : words;
+      return isRareFlush || BEYOND[reach].test(text) || (reach !== 'redis 7' && OTHER_DATABASE.test(text))
+        ? next()
+        : words;
     };
     const client = await RawClient.connect({ port });
     try {

@@ -17,8 +17,9 @@ export function startFollower(source: At, program?: string, options: StartOption
 export async function lineOf(source: At, follower: At): Promise<FollowerLine | undefined> {
   const info = await infoOf(source);
   const [name, line] =
-    Object.entries(info).find(([key, value]) => /^follower\d+$/.test(key) && value?.includes(`port=${follower.port},`)) ??
-    [];
+    Object.entries(info).find(
+      ([key, value]) => /^follower\d+$/.test(key) && value?.includes(`port=${follower.port},`),
+    ) ?? [];
   if (line === undefined) return undefined;
   const fields = line.split(',').map((field) => field.split('=') as [string, string]);
   return { ...Object.fromEntries(fields), left_out_text: info[`${name}_left_out`] };

@@ -1,13 +1,16 @@
 /**
  * A consumer rebuilds the keys of all workloads from the change feed, at changing nodes and sometimes far behind. It
  * must end with the cluster's data. The versions of a key must not decrease, and each value that it saw of a key which
- * only grows must be the beginning of the last one, or else that value was never chosen.
+ * only grows must be the beginning of the last one, or else that value was never chosen. A follower, which connects with
+ * PSYNC, must end with the same data too.
  */
 
 import { type Change, pageIn } from '../../../src/client/changes.ts';
 import { textOf } from '../../../src/client/replies.ts';
 import { contentsOf, differences, Mirror } from '../../features/change-feed/mirror.ts';
 import { randomWrite } from '../../features/change-feed/random-writes.ts';
+import { LargeWrites } from '../../migration/psync/large-writes.ts';
+import { SimFollower } from './sim-follower.ts';
 import { Company, MEETING_MS } from './company.ts';
 import { ADMINISTERING, Talker } from './talker.ts';
 
@@ -17,11 +20,16 @@ const DATABASES = [0, 1, 2, 5];
 /** Hints, repair and expiry may still change keys when the clients have stopped. */
 const FINAL_ROUNDS = 15;
 
+/** The writes to large collections know nothing of the keys. */
+const REJECTED = /^-(?:WRONGTYPE|NOGROUP|BUSYGROUP|ERR (?:no such key|index out|The (?:ID|entries_added|XGROUP)))/;
+
 const READING = { waitMs: 3_000, refusal: /^-NOCURSOR/ };
 
 export class ChangesCompany extends Company {
   readonly keys = [GROWING];
   private readonly consumer = new Talker(this.world, { name: 'consumer', random: this.random.split('consumer') });
+  private readonly follower = new SimFollower(this.world, this.random.split('follower'), GROWING);
+  private readonly large = new LargeWrites(this.random.split('large'), 'redis 7', 'feed:large:');
   private readonly versions = new Map<string, string>();
   private mirror = new Mirror();
   private cursor: string | undefined = undefined;
@@ -39,6 +47,7 @@ export class ChangesCompany extends Company {
   override start(): void {
     super.start();
     this.consuming ??= this.consume();
+    this.follower.start();
   }
 
   async finish(checker: Talker): Promise<void> {
@@ -52,15 +61,22 @@ export class ChangesCompany extends Company {
       if (wrong.length === 0) break;
       await checker.sleep(1_000);
     }
+    for (const each of [...wrong, ...(await this.follower.finish(DATABASES))]) this.world.violation(each);
     checker.move();
-    for (const each of wrong) this.world.violation(each);
   }
 
   protected async turn(talker: Talker): Promise<void> {
     const { random } = this;
     await talker.sleep(random.below(100));
     if (random.chance(0.05)) await talker.ask([['SET', `feed:brief${random.below(20)}`, 'x', 'PX', '600']]);
+    if (random.chance(0.5)) await talker.ask([this.largeWrite()], { refusal: REJECTED });
     await talker.ask([random.chance(0.25) ? ['APPEND', GROWING, `${random.below(1e6)},`] : randomWrite(random)]);
+  }
+
+  /** The contents of this size of string would fill the log of the run. */
+  private largeWrite(): string[] {
+    const words = this.large.next();
+    return /^(?:SETRANGE|SETBIT|APPEND)$/.test(words[0] ?? '') ? this.largeWrite() : words;
   }
 
   private async consume(): Promise<void> {

@@ -3,6 +3,7 @@
 import { CONSUMER, PENDING } from '../../../commands/streams/stream-group.ts';
 import { POSITION } from '../../../commands/streams/stream-producers.ts';
 import { ID_BYTES } from '../../../commands/streams/stream-id.ts';
+import { ENTRY } from '../../../commands/vector-sets/layout.ts';
 import { FUNCTIONS_KEY } from '../../../dispatch/scripts/function-libraries.ts';
 import { readCollectionHead } from '../../../keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../../keyspace/cells/elements.ts';
@@ -21,6 +22,7 @@ export const FUNCTIONS_ROW = rowNameOf(SYSTEM_DATABASE, FUNCTIONS_KEY, 0, FUNCTI
 const LISTED_TAGS: Readonly<Partial<Record<RowType, readonly number[]>>> = {
   [rowType.HASH]: [DEADLINE],
   [rowType.STREAM]: [CONSUMER, PENDING, POSITION],
+  [rowType.VECTOR_SET]: [ENTRY],
 };
 
 export interface Details {

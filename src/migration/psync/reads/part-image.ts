@@ -2,6 +2,7 @@
 
 import { List } from '../../../commands/collections/list-row.ts';
 import { Stream } from '../../../commands/streams/stream-row.ts';
+import { VectorSet } from '../../../commands/vector-sets/vector-set-row.ts';
 import { rowType } from '../../../keyspace/rows/head.ts';
 import type { Row } from '../../../keyspace/rows/row.ts';
 import type { View } from '../../../keyspace/rows/view.ts';
@@ -11,6 +12,7 @@ import { imageForm, type KeyImage } from './key-image.ts';
 import { patchList } from './list-commands.ts';
 import { type PartRequest, Patch } from './patch.ts';
 import { patchStream } from './stream-commands.ts';
+import { patchVectorSet } from './vector-commands.ts';
 import { isInCells } from './whole-image.ts';
 
 /** Returns undefined if the follower needs the whole key. Requires: row.live. Throws `Miss` and `DamagedError`. */
@@ -34,6 +36,7 @@ export function partImage(view: View, row: Row, request: PartRequest): KeyImage 
 function fill(patch: Patch, view: View, row: Row): boolean {
   if (row.type === rowType.LIST) return patchList(patch, new List(view.elements(row)));
   if (row.type === rowType.STREAM) return patchStream(patch, new Stream(view.elements(row)), view.nowMs);
+  if (row.type === rowType.VECTOR_SET) return patchVectorSet(patch, new VectorSet(view.elements(row)));
   if (row.type === rowType.HASH) patchHash(patch, view.elements(row), view.expiryMs);
   else if (row.type === rowType.SET) patchSet(patch, view.elements(row));
   else if (row.type === rowType.SORTED_SET) patchSortedSet(patch, view.elements(row));
