@@ -26,8 +26,8 @@ export class Confirmations {
     return { offset, place: Buffer.from(wireLogPlace.encode(place)).toString('base64'), flushDigest, losses };
   }
 
-  /** Starts with a round that the follower has applied on an earlier connection. */
-  resumeAt(round: SentRound): void {
+  /** Starts with a round that every follower with this replication id has applied. */
+  startAt(round: SentRound): void {
     this.confirmed = round;
   }
 

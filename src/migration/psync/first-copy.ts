@@ -21,6 +21,8 @@ export interface FirstCopyDeps {
   readonly keys: FollowerKeys;
   readonly output: Output;
   readonly abilities: Abilities;
+  /** Called when all keys have been read. */
+  readonly beforeEnd: () => Promise<void>;
 }
 
 /** Streams the file as it is made, between two equal marks. */
@@ -69,7 +71,7 @@ export function randomName({ env }: Server): string {
 }
 
 async function writeFile(
-  { server, reads, keys, abilities }: FirstCopyDeps,
+  { server, reads, keys, abilities, beforeEnd }: FirstCopyDeps,
   write: (bytes: Uint8Array) => Promise<void>,
 ): Promise<void> {
   const writer = new RdbFileWriter(formatIn(abilities), new Map());
@@ -99,5 +101,6 @@ async function writeFile(
   for (let database = 0; database < server.config.get('databases'); database++) {
     for await (const some of reads.keys(database)) await reads.eachImage(some, add, flush);
   }
+  await beforeEnd();
   await write(writer.end());
 }

@@ -37,7 +37,7 @@ export interface FollowerRecord {
   /** The follower's `Abilities`, as JSON. */
   readonly abilities: string;
   readonly seenMs: number;
-  /** It is missing until the follower has loaded its first copy. */
+  /** It is missing while the first copy is being read. */
   readonly checkpoint?: Checkpoint;
   /** The last offset that was sent. It is missing while the follower is connected, and if its node has failed. */
   readonly finalOffset?: number;

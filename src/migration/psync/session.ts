@@ -147,9 +147,7 @@ export class Session {
     }
     output.offset = from.offset;
     this.keys.resumeWith(checkpoint.losses);
-    this.confirmations.resumeAt(this.sentRound({ place, completeAtMs: undefined }, from.offset));
-    // The follower adopts the new id at once, and needs its checkpoint if the connection breaks again.
-    await reads.retrying(() => this.save({}));
+    await this.storeStart(place);
     await output.write(bytesOf(`+CONTINUE ${record.id}\r\n`));
     this.isStreaming = true;
     this.deps.counts.resumed++;
@@ -168,9 +166,9 @@ export class Session {
     await output.write(bytesOf(`+FULLRESYNC ${record.id} 0\r\n`));
     this.logEvent('sending all keys to a follower');
     for (const loss of this.indexLosses()) this.reportLoss(loss);
-    await (takesUnsizedFile ? sendUnsized : sendSized)({ server: feed.server, reads, keys, output, abilities });
+    const send = takesUnsizedFile ? sendUnsized : sendSized;
+    await send({ server: feed.server, reads, keys, output, abilities, beforeEnd: () => this.storeStart(place) });
     this.isStreaming = true;
-    confirmations.sent(this.sentRound({ place, completeAtMs: undefined }, 0));
     // Commands right behind the file's mark would hide it from the follower.
     while (takesUnsizedFile && confirmations.offset === undefined) {
       output.check();
@@ -178,6 +176,12 @@ export class Session {
     }
     this.logEvent('a follower has all keys, and now gets their changes', { keys: keys.copied });
     return place;
+  }
+
+  /** Must precede the bytes with which the follower adopts its new id, since the connection may break right after them. */
+  private storeStart(place: LogPlace): Promise<void> {
+    this.confirmations.startAt(this.sentRound({ place, completeAtMs: undefined }, this.output.offset));
+    return this.reads.retrying(() => this.save({}));
   }
 
   private async stream(place: LogPlace): Promise<never> {
