@@ -146,7 +146,8 @@ export function keepsProducers(stream: StreamImage, format: Format): boolean {
   return (stream.idempotency?.producers.length ?? 0) === 0 || formOf(stream, format) >= streamForm.IDEMPOTENT;
 }
 
-function formOf(stream: StreamImage, { dialect, version }: Format): number {
+/** The first byte of a stream in this format. */
+export function formOf(stream: StreamImage, { dialect, version }: Format): number {
   const known = dialect === 'redis' ? Math.min(version, formatOfStream(stream).version) : COMMON.version;
   if (known >= REDIS_NACKED.version) return streamForm.RELEASED;
   if (known >= REDIS_IDEMPOTENT.version) return streamForm.IDEMPOTENT;
@@ -155,16 +156,30 @@ function formOf(stream: StreamImage, { dialect, version }: Format): number {
 
 /** With its first byte. */
 export function writeStream(out: RdbWriter, stream: StreamImage, format: Format): void {
+  const { entries } = stream;
+  const nodes = nodesOf(entries);
+  out.u8(formOf(stream, format)).length(nodes.length);
+  for (const node of nodes) writeNode(out, node);
+  writeStreamEnd(out, stream, format, { length: entries.length, firstId: entries[0]?.id ?? LEAST_ID });
+}
+
+/** Requires: it has an entry. */
+export function writeNode(out: RdbWriter, node: readonly EntryImage[]): void {
+  out.string((node[0] as EntryImage).id).string(packNode(node));
+}
+
+/** Writes what follows the nodes. It ignores the entries of `stream`. */
+export function writeStreamEnd(
+  out: RdbWriter,
+  stream: StreamImage,
+  format: Format,
+  { length, firstId }: { readonly length: number; readonly firstId: StreamId },
+): void {
   const form = formOf(stream, format);
-  const isCounted = form !== streamForm.PLAIN;
-  out.u8(form);
-  const nodes = nodesOf(stream.entries);
-  out.length(nodes.length);
-  for (const node of nodes) out.string((node[0] as EntryImage).id).string(packNode(node));
-  out.length(stream.entries.length);
+  out.length(length);
   writeId(out, stream.lastId);
-  if (isCounted) {
-    writeId(out, stream.entries[0]?.id ?? LEAST_ID);
+  if (form !== streamForm.PLAIN) {
+    writeId(out, firstId);
     writeId(out, stream.maxDeletedId);
     out.length(stream.added);
   }
@@ -236,7 +251,7 @@ function writeCounter(out: RdbWriter, value: number | bigint): void {
   out.length64(bytes);
 }
 
-function nodesOf(entries: readonly EntryImage[]): EntryImage[][] {
+export function nodesOf(entries: readonly EntryImage[]): EntryImage[][] {
   const nodes: EntryImage[][] = [];
   let node: EntryImage[] = [];
   let bytes = 0;

@@ -121,11 +121,7 @@ export function writeValue(out: RdbWriter, value: RdbValue, format: Format): voi
       writeStrings(out.u8(rdbForm.SET), value.members);
       return;
     case 'hash':
-      if (!hasFieldDeadlines(format) || !hasDeadlines(value.deadlines)) {
-        out.u8(rdbForm.HASH).length(value.words.length / 2);
-        for (const word of value.words) out.string(word);
-      } else if (format.dialect === 'valkey') writeValkeyHash(out, value.words, value.deadlines);
-      else writeHash(out, value.words, value.deadlines);
+      writeHash(out, value, format);
       return;
     case 'sorted-set':
       out.u8(rdbForm.SORTED_SET).length(value.members.length);
@@ -153,25 +149,37 @@ function writeStrings(out: RdbWriter, strings: readonly Uint8Array[]): void {
   for (const each of strings) out.string(each);
 }
 
-function writeHash(out: RdbWriter, words: readonly Uint8Array[], deadlines: readonly number[]): void {
-  const earliest = minOf(deadlines.filter((deadline) => deadline > 0));
-  out
-    .u8(rdbForm.HASH_WITH_DEADLINES)
-    .ms(earliest)
-    .length(words.length / 2);
-  for (let i = 0; i < words.length; i += 2) {
-    const deadline = deadlines[i / 2] ?? 0;
-    out.length(deadline === 0 ? 0 : deadline - earliest + 1);
-    out.string(words[i] as Uint8Array).string(words[i + 1] as Uint8Array);
+/** Writes a hash field by field. `earliestMs` is not after any deadline, or 0 if there is none. */
+export class HashWriter {
+  private readonly dialect: Dialect | undefined;
+  private readonly earliestMs: number;
+
+  constructor(format: Format, earliestMs: number) {
+    this.dialect = earliestMs > 0 && hasFieldDeadlines(format) ? format.dialect : undefined;
+    this.earliestMs = earliestMs;
+  }
+
+  front(out: RdbWriter, count: number): void {
+    if (this.dialect === 'redis') out.u8(rdbForm.HASH_WITH_DEADLINES).ms(this.earliestMs);
+    else out.u8(this.dialect === 'valkey' ? rdbForm.HASH_WITH_DEADLINES_OF_VALKEY : rdbForm.HASH);
+    out.length(count);
+  }
+
+  field(out: RdbWriter, name: Uint8Array, value: Uint8Array, deadline: number): void {
+    if (this.dialect === 'redis') out.length(deadline === 0 ? 0 : deadline - this.earliestMs + 1);
+    out.string(name).string(value);
+    if (this.dialect === 'valkey') out.ms(deadline === 0 ? -1 : deadline);
   }
 }
 
-function writeValkeyHash(out: RdbWriter, words: readonly Uint8Array[], deadlines: readonly number[]): void {
-  out.u8(rdbForm.HASH_WITH_DEADLINES_OF_VALKEY).length(words.length / 2);
-  for (let i = 0; i < words.length; i += 2) {
-    out.string(words[i] as Uint8Array).string(words[i + 1] as Uint8Array);
-    out.ms(deadlines[i / 2] === 0 ? -1 : (deadlines[i / 2] ?? -1));
-  }
+function writeHash(out: RdbWriter, { words, deadlines }: Extract<RdbValue, { kind: 'hash' }>, format: Format): void {
+  const writer = new HashWriter(
+    format,
+    hasDeadlines(deadlines) ? minOf(deadlines.filter((deadline) => deadline > 0)) : 0,
+  );
+  writer.front(out, words.length / 2);
+  for (let i = 0; i < words.length; i += 2)
+    writer.field(out, words[i] as Uint8Array, words[i + 1] as Uint8Array, deadlines[i / 2] ?? 0);
 }
 
 /** Throws `DamagedError`, also for an unknown encoding or an empty collection. */

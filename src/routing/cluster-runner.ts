@@ -384,6 +384,16 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return whenSettled(run);
   }
 
+  readLong(client: Client, words: Args, timeoutMs: number): Promise<Reply> {
+    const command = this.host.table.resolve(words) as AnyCommand;
+    const row = this.rowAt(client.database, words, 1);
+    const run = new ClientCommand(this, client, command, words, row, this.coordinator.nowMs() + timeoutMs);
+    run.level = QUORUM;
+    run.mayBeLong = run.mayStream = true;
+    run.read();
+    return whenSettled(run);
+  }
+
   /** Like `runUncounted`, for a read of keys at the client's level, which may take several ticks. */
   readUncounted(client: Client, words: Args): Promise<Reply> {
     const command = this.host.table.resolve(words) as AnyCommand;

@@ -87,7 +87,7 @@ async function costOf(cluster: ClusterProcess, requests: number, pipeline: numbe
 }
 
 /** Writes new keys, of which number i is due i / rate seconds after `startMs`. */
-async function writeAtRate(writer: Redis, total: number, rate: number, startMs: number): Promise<void> {
+export async function writeAtRate(writer: Redis, total: number, rate: number, startMs: number): Promise<void> {
   const replies: Promise<unknown>[] = [];
   for (let sent = 0; sent < total; await sleep(2)) {
     const pipeline = writer.pipeline();

@@ -20,6 +20,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   patterns: () => import('./patterns.ts'),
   order: () => import('./order.ts'),
   changes: () => import('./changes.ts'),
+  followers: () => import('./followers.ts'),
   ranges: () => import('./ranges.ts'),
   shards: () => import('./shards.ts'),
   series: () => import('./series.ts'),
@@ -64,6 +65,7 @@ const HELP = `npm run bench -- [MODE] [options]
   patterns           everyday patterns on every shape, beside Redis with and without replicas: cliffs and CPU
   order              what the order of pipelined commands costs at three and five nodes
   changes            what the change feed adds to a write, and the lag of a consumer and of an archive
+  followers          a Redis that follows: its first copy beside an export, its lag, and what it adds to a write
   ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
   series             time series beside a SET and beside Kvrocks, and the size of a sample

@@ -160,3 +160,32 @@ export const CHANGES: readonly Line[] = [
   'HPERSIST HASH:large FIELDS 1 a',
   'PERSIST SET:large',
 ];
+
+/** Changes large keys of every type once more, after `CHANGES`, and makes new ones. */
+export const LATER_CHANGES: readonly Line[] = [
+  library('two'),
+  'SELECT 3',
+  ...forEachType('later', ({ create, grow }) => [...create, ...grow]),
+  'APPEND STRING:large more',
+  'SETRANGE PIECED_STRING:large 5 start',
+  `HPEXPIREAT HASH:large ${LATER_MS} FIELDS 1 b`,
+  'LPOP LIST:large',
+  'SREM SET:large member1',
+  'ZINCRBY SORTED_SET:large 1 a',
+  'XACK STREAM:large workers 1-1',
+  'XGROUP SETID STREAM:large idle 1-1 ENTRIESREAD 1',
+  'JSON.NUMINCRBY JSON:large $.z 1',
+  'VSETATTR VECTOR_SET:large element1 {}',
+  'BF.ADD BLOOM:large absent',
+  'CF.DEL CUCKOO:large a',
+  'CMS.INCRBY COUNT_MIN:large a 1',
+  'TOPK.ADD TOP_K:large a',
+  'TDIGEST.ADD T_DIGEST:large 7',
+  'TS.CREATERULE TIME_SERIES:large TIME_SERIES:large:average AGGREGATION max 100',
+  'TS.ADD TIME_SERIES:large 9000 1',
+  'ARINSERT ARRAY:large c',
+  'INCR LINKED_STRING:large',
+  'HDEL LINKED_HASH:large field1',
+  'SADD LINKED_SET:large new',
+  'ZREM LINKED_SORTED_SET:large m1',
+];

@@ -12,8 +12,9 @@ import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { mockSource } from '../migration/mock-source.ts';
 import { follow, infoOf, owned } from '../migration/replication-support.ts';
+import { followInto } from './able-follower.ts';
 import { allKeys, type Fact, observe, observeKeys } from './observe.ts';
-import { CHANGES, DATABASES, SIBLINGS_POLICY } from './samples.ts';
+import { CHANGES, DATABASES, LATER_CHANGES, SIBLINGS_POLICY } from './samples.ts';
 import { inSession, type Line, runAll } from './session.ts';
 
 export interface Scene {
@@ -174,6 +175,13 @@ export const WAYS: Readonly<Record<string, Readonly<Record<string, Way>>>> = {
       const before = await rounds();
       await until('a whole round has followed the changes', async () => (await rounds()) >= before + 2);
       await runAll(target, ['REPLICAOF NO ONE']);
+      return copyAt(target, await kvorum('compare', source.address, target.address));
+    },
+  },
+  follower: {
+    async 'while the source changes'(scene) {
+      const { t, source, target } = scene;
+      await followInto(t, scene, () => runAll(source, LATER_CHANGES));
       return copyAt(target, await kvorum('compare', source.address, target.address));
     },
   },

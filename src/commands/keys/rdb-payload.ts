@@ -30,8 +30,8 @@ export class SlicedPayload {
     yield undefined;
   }
 
-  end(): Sliced<Uint8Array> {
-    this.out.u8(COMMON.version & 0xff).u8(COMMON.version >> 8);
+  end({ version } = COMMON): Sliced<Uint8Array> {
+    this.out.u8(version & 0xff).u8(version >> 8);
     this.cut();
     const sum = new Uint8Array(CRC_BYTES);
     this.crc.write(sum, 0);

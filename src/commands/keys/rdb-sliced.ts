@@ -4,6 +4,7 @@
  */
 
 import type { Features } from '../../keyspace/rows/features.ts';
+import { budget } from '../../util/budget.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
@@ -31,6 +32,9 @@ const VERSION_BYTES = 2;
 
 /** Elements dumped in one slice: compression costs most. */
 const DUMPED_ELEMENTS = 250;
+
+/** What compressing a byte takes, so that a slice of large elements has fewer. */
+const DUMPED_BYTE_NS = 20;
 
 /** The first byte of a payload for each type. */
 const FORMS: ReadonlyMap<RowType, number> = new Map([
@@ -72,7 +76,8 @@ function* dumpElements(view: View, row: Row, payload: SlicedPayload): Sliced<voi
         out.string(memberOf(key));
         if (type === rowType.HASH) out.string(value);
       }
-      if (++seen % DUMPED_ELEMENTS === 0) payload.cut();
+      budget.spend(DUMPED_BYTE_NS * (key.length + value.length));
+      if (++seen % DUMPED_ELEMENTS === 0 || out.size >= SLICE_BYTES) payload.cut();
     },
     DUMPED_ELEMENTS,
   );

@@ -40,10 +40,15 @@ export function imageOfStream(stream: Stream, nowMs: number): StreamImage {
   stream.each(LEAST_ID, GREATEST_ID, (id, entry) => {
     entries.push({ id: copyOf(id), words: wordsOfEntry(entry) });
   });
+  return { ...imageWithoutEntries(stream, nowMs), entries };
+}
+
+/** Throws `Miss`. */
+export function imageWithoutEntries(stream: Stream, nowMs: number): StreamImage {
   const { lastId, maxDeletedId, added } = stream;
   const producers = Producers.find(stream, nowMs);
   const idempotency = producers === undefined ? undefined : imageOfProducers(producers);
-  return { entries, lastId, maxDeletedId, added, groups: Group.all(stream).map(imageOfGroup), idempotency };
+  return { entries: [], lastId, maxDeletedId, added, groups: Group.all(stream).map(imageOfGroup), idempotency };
 }
 
 function imageOfProducers(producers: Producers): IdempotencyImage {

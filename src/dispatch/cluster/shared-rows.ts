@@ -29,6 +29,8 @@ export interface SharedRows {
   metrics(): Readonly<Record<string, number>>;
   /** Runs a command on behalf of another one, without counting it in the statistics. */
   runUncounted(client: Client, words: Args): Promise<Reply>;
+  /** Like `runUncounted`, for a read of the key in argument 1 that may take this long, and whose reply may be a stream. */
+  readLong(client: Client, words: Args, timeoutMs: number): Promise<Reply>;
 }
 
 /** Writes of this node's clients to rows shared with other nodes. */

@@ -8,7 +8,7 @@ import { Client } from '../../dispatch/client.ts';
 import { NO_CONNECTION } from '../../dispatch/no-connection.ts';
 import { runAtQuorum, scanPrefix } from '../../dispatch/own-commands.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
-import { monotonicMs } from '../../env/env.ts';
+import { messageOf, monotonicMs } from '../../env/env.ts';
 import { bulkOf, ChosenReads, type ChosenReadsDeps } from '../../features/change-feed/chosen-reads.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { DatabaseMark } from '../../keyspace/state/slot-marks.ts';
@@ -110,6 +110,8 @@ export class SourceReads {
         return await attempt();
       } catch (error) {
         const nowMs = monotonicMs(server.env.clock);
+        if (untilMs === undefined)
+          server.env.log.debug('a read for a follower has failed', { reason: messageOf(error) });
         untilMs ??= nowMs + server.config.get('repl-timeout') * 1000;
         if (!(error instanceof CommandError || isStorageError(error)) || nowMs > untilMs) throw error;
       }
@@ -134,7 +136,11 @@ export class SourceReads {
   private async readLarge({ database, key }: WantedKey): Promise<KeyImage> {
     const request = wireImageRequest.encode({ abilities: this.deps.abilities, mayBeLarge: true, part: undefined });
     const words = Args.ofList([FOLLOWER_READ, bytesOf(key), request]);
-    const reply = await this.deps.runner().run(this.clientIn(database, true), words);
+    const { rows, config } = this.deps.server;
+    const client = this.clientIn(database, true);
+    const reply = await (rows?.isShared === true
+      ? rows.readLong(client, words, config.get('repl-timeout') * 1000)
+      : this.deps.runner().run(client, words));
     return wireKeyImage.decode(await this.bytesIn(reply));
   }
 

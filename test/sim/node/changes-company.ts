@@ -21,7 +21,8 @@ const DATABASES = [0, 1, 2, 5];
 const FINAL_ROUNDS = 15;
 
 /** The writes to large collections know nothing of the keys. */
-const REJECTED = /^-(?:WRONGTYPE|NOGROUP|BUSYGROUP|ERR (?:no such key|index out|The (?:ID|entries_added|XGROUP)))/;
+const REJECTED =
+  /^-(?:WRONGTYPE|NOGROUP|BUSYGROUP|ERR (?:no such key|index out|source and|The (?:ID|entries_added|XGROUP)))/;
 
 const READING = { waitMs: 3_000, refusal: /^-NOCURSOR/ };
 

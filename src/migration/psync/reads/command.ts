@@ -3,16 +3,17 @@
 import type { Args } from '../../../commands/args.ts';
 import type { Command } from '../../../commands/command.ts';
 import { FIRST_KEY, keyCommand, keyDoc, rowAt, typeName } from '../../../commands/key-row.ts';
-import { dumpSliced, dumpsSliced } from '../../../commands/keys/rdb-sliced.ts';
 import { syntaxError } from '../../../commands/options.ts';
 import type { Reply } from '../../../commands/reply.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
 import { type ByteSource, StreamedBulk } from '../../../commands/streamed-bulk.ts';
+import { hasElements } from '../../../keyspace/rows/head.ts';
 import type { View } from '../../../keyspace/rows/view.ts';
 import { DamagedError } from '../../../util/byte-cursor.ts';
 import { concatBytes } from '../../../util/bytes.ts';
-import { holdsType } from '../abilities.ts';
+import { formatIn, holdsType } from '../abilities.ts';
 import { imageForm, type ImageRequest, type KeyImage, NO_IMAGE, wireImageRequest, wireKeyImage } from './key-image.ts';
+import { longPayload } from './long-payload.ts';
 import { partImage } from './part-image.ts';
 import { frontOf, isSmall, wholeImage } from './whole-image.ts';
 
@@ -57,7 +58,7 @@ function read(view: View, args: Args): Reply {
   const length = row.isInPieces ? view.stringLength(row) : 0;
   const pieces = length === 0 ? undefined : view.stream(row, 0, length);
   if (pieces === undefined) return largeReply(view, wholeImage(view, row, abilities));
-  const front = wireKeyImage.encode({ ...frontOf(view, row), form: imageForm.STRING });
+  const front = wireKeyImage.encode({ ...frontOf(view, row, abilities), form: imageForm.STRING });
   return new StreamedBulk(front.length + length, after(front, pieces));
 }
 
@@ -65,13 +66,15 @@ function isLong(view: View, args: Args): boolean {
   const { abilities, mayBeLarge, part } = requestIn(args);
   if (!mayBeLarge || part !== undefined) return false;
   const row = rowAt(view, args, 1);
-  return row.live && holdsType(abilities, row.type) && dumpsSliced(view, row, 0);
+  return row.live && holdsType(abilities, row.type) && hasElements(row.type);
 }
 
 function* readInSlices(view: View, args: Args): Sliced<Reply> {
   const row = rowAt(view, args, 1);
-  const front = frontOf(view, row);
-  return largeReply(view, { ...front, form: imageForm.PAYLOAD, body: yield* dumpSliced(view, row) });
+  const { abilities } = requestIn(args);
+  const front = frontOf(view, row, abilities);
+  const body = yield* longPayload(view, row, formatIn(abilities));
+  return largeReply(view, body === undefined ? NO_IMAGE : { ...front, form: imageForm.PAYLOAD, body });
 }
 
 /** A stream passes between nodes in parts, so it may be longer than a message. */

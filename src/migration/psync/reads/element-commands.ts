@@ -18,12 +18,9 @@ import { formatIn } from '../abilities.ts';
 import type { CommandWord } from '../encoded-commands.ts';
 import type { Patch } from './patch.ts';
 
-export const NO_FIELD_EXPIRY = 'the follower lacks the expiry times of its fields';
-
 export function patchHash(patch: Patch, elements: Elements, expiryMs: number): void {
   const fields = new HashFields(elements, expiryMs);
   const hasExpiry = hasFieldDeadlines(formatIn(patch.request.abilities));
-  if (!hasExpiry && elements.meta.length > 0) patch.loss = NO_FIELD_EXPIRY;
   const [set, removed]: [CommandWord[], CommandWord[]] = [[], []];
   const deadlines: CommandWord[][] = [];
   const byField = new Map(patch.cells([ELEMENT, DEADLINE], SCATTER_BYTES).map((cell) => [cell.name.slice(1), cell]));

@@ -13,7 +13,7 @@ import { patchList } from './list-commands.ts';
 import { type PartRequest, Patch } from './patch.ts';
 import { patchStream } from './stream-commands.ts';
 import { patchVectorSet } from './vector-commands.ts';
-import { isInCells } from './whole-image.ts';
+import { isInCells, lossOf } from './whole-image.ts';
 
 /** Returns undefined if the follower needs the whole key. Requires: row.live. Throws `Miss` and `DamagedError`. */
 export function partImage(view: View, row: Row, request: PartRequest): KeyImage | undefined {
@@ -29,7 +29,8 @@ export function partImage(view: View, row: Row, request: PartRequest): KeyImage 
   transaction.add(['MULTI']);
   transaction.addBytes(patch.commands.takeJoined());
   transaction.add(['EXEC']);
-  const { loss, outline, rest, postponed } = patch;
+  const { outline, rest, postponed } = patch;
+  const loss = lossOf(view, row, request.abilities);
   return { form: imageForm.COMMANDS, expiresAtMs, loss, outline, rest, postponed, body: transaction.takeJoined() };
 }
 

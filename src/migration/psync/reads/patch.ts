@@ -25,11 +25,10 @@ export interface Cell {
 export class Patch {
   readonly commands = new EncodedCommands();
   readonly request: PartRequest;
-  /** These four become the fields of the key's image. */
+  /** These three become fields of the key's image. */
   readonly rest: string[] = [];
   readonly postponed: string[] = [];
   outline: Uint8Array = EMPTY;
-  loss = '';
   private elements = 0;
   private bytes = 0;
 

@@ -66,7 +66,6 @@ export function patchStream(patch: Patch, stream: Stream, nowMs: number): boolea
   const [had, now] = [wireOutline.decode(part.outline), outlineOf(stream, nowMs)];
   const hasProducers = reads(abilities, REDIS_IDEMPOTENT);
   if (compareBytes(now.lastId, had.lastId) < 0 || (hasProducers && had.limits !== now.limits)) return false;
-  patch.loss = streamLoss(stream, abilities, nowMs);
 
   const reached = addEntries(patch, stream, had);
   if (reached.added > now.added) return false;

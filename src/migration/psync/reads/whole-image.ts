@@ -5,14 +5,15 @@ import { dataTypeOf } from '../../../commands/families.ts';
 import { valueOfRow } from '../../../commands/keys/rdb-row.ts';
 import { Stream } from '../../../commands/streams/stream-row.ts';
 import { ELEMENT } from '../../../keyspace/cells/elements.ts';
+import { earliestDeadline } from '../../../keyspace/rows/field-deadlines.ts';
 import { hasElements, headFlag, rowType } from '../../../keyspace/rows/head.ts';
 import type { Row } from '../../../keyspace/rows/row.ts';
 import type { View } from '../../../keyspace/rows/view.ts';
 import { liveValues } from '../../../keyspace/versions/siblings.ts';
 import { dumpValue } from '../../../rdb/payload.ts';
-import { canHold, isEmpty } from '../../../rdb/value.ts';
+import { hasFieldDeadlines } from '../../../rdb/format.ts';
+import { isEmpty } from '../../../rdb/value.ts';
 import { type Abilities, formatIn } from '../abilities.ts';
-import { NO_FIELD_EXPIRY } from './element-commands.ts';
 import { imageForm, type KeyImage, NO_IMAGE } from './key-image.ts';
 import { listOutline } from './list-commands.ts';
 import { streamLoss, streamOutline } from './stream-commands.ts';
@@ -36,25 +37,32 @@ export function isSmall(view: View, row: Row): boolean {
 }
 
 /** Returns the image without its form and body. */
-export function frontOf(view: View, row: Row): KeyImage {
-  const image = { ...NO_IMAGE, expiresAtMs: Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER) };
-  if (!isInCells(row)) return image;
-  if (row.type === rowType.LIST) return { ...image, outline: listOutline(new List(view.elements(row))) };
-  if (row.type !== rowType.STREAM) return image;
-  return { ...image, outline: streamOutline(new Stream(view.elements(row)), view.nowMs) };
+export function frontOf(view: View, row: Row, abilities: Abilities): KeyImage {
+  const expiresAtMs = Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER);
+  return { ...NO_IMAGE, expiresAtMs, loss: lossOf(view, row, abilities), outline: outlineOf(view, row) };
 }
 
 export function wholeImage(view: View, row: Row, abilities: Abilities): KeyImage {
   const value = valueOfRow(view, row);
-  const front = frontOf(view, row);
-  if (value.kind === 'string')
-    return { ...front, form: imageForm.STRING, loss: siblingLoss(view, row), body: value.value };
   // All fields of a hash may have expired.
   if (isEmpty(value)) return NO_IMAGE;
-  const format = formatIn(abilities);
-  const hashLoss = canHold(format, value) ? '' : NO_FIELD_EXPIRY;
-  const loss = value.kind === 'stream' ? streamLoss(new Stream(view.elements(row)), abilities, view.nowMs) : hashLoss;
-  return { ...front, form: imageForm.PAYLOAD, loss, body: dumpValue(value, format) };
+  const front = frontOf(view, row, abilities);
+  if (value.kind === 'string') return { ...front, form: imageForm.STRING, body: value.value };
+  return { ...front, form: imageForm.PAYLOAD, body: dumpValue(value, formatIn(abilities)) };
+}
+
+/** Says what the follower cannot hold of a key whose type it has, or returns the empty string. */
+export function lossOf(view: View, row: Row, abilities: Abilities): string {
+  if (row.type === rowType.STRING) return siblingLoss(view, row);
+  if (row.type === rowType.STREAM) return streamLoss(new Stream(view.elements(row)), abilities, view.nowMs);
+  if (row.type !== rowType.HASH || hasFieldDeadlines(formatIn(abilities))) return '';
+  return earliestDeadline(view.elements(row).meta) > 0 ? 'the follower lacks the expiry times of its fields' : '';
+}
+
+function outlineOf(view: View, row: Row): Uint8Array {
+  if (!isInCells(row)) return NO_IMAGE.outline;
+  if (row.type === rowType.LIST) return listOutline(new List(view.elements(row)));
+  return row.type === rowType.STREAM ? streamOutline(new Stream(view.elements(row)), view.nowMs) : NO_IMAGE.outline;
 }
 
 function siblingLoss(view: View, row: Row): string {
