@@ -2,7 +2,7 @@
 
 const NO_SLOT_COMMANDS = 'which node has which slot is the topology, which nodes agree on by themselves; refused';
 const NO_ROLES = 'no node leads or follows another one; refused';
-const NO_REPLICATION = 'it is for replicas, of which there are none; SYNC sends a file (test/migration)';
+const NO_REPLICATION = 'it needs a replica or a tool at the other end: test/migration has real ones';
 const NO_MODULES = 'modules of Redis are machine code for redis-server; refused';
 
 export const NOT_SERVED: ReadonlyMap<string, string> = new Map([

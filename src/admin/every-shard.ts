@@ -12,6 +12,8 @@ import type { Dispatcher } from '../dispatch/dispatch.ts';
 import type { MachineShard, ShardReply } from '../dispatch/machine.ts';
 import { isStandIn, standInFor } from '../dispatch/no-connection.ts';
 import type { Server } from '../dispatch/server-state.ts';
+import { bytesOf } from '../util/bytes.ts';
+import { withOtherFollowers } from './follower-fields.ts';
 import { asksFor } from './info.ts';
 import { sumInfo } from './info-sums.ts';
 import { isReadyCheck } from './sentinel.ts';
@@ -49,11 +51,15 @@ export const COUNTED: Rule = {
   },
 };
 
+function textsOf(replies: readonly ShardReply[]): string[] {
+  return replies.flatMap((reply) => (reply.kind === 'text' ? [reply.text] : []));
+}
+
 export function joining(join: (texts: readonly string[], args: Args) => string): Rule {
   return {
     waits: false,
     combine(own, others, args) {
-      const texts = others.flatMap((reply) => (reply.kind === 'text' ? [reply.text] : []));
+      const texts = textsOf(others);
       // INFO at `sentinel-port` is a bulk string.
       if (typeof own === 'string') return join([own, ...texts], args);
       return own instanceof VerbatimReply ? new VerbatimReply(own.format, join([own.text, ...texts], args)) : own;
@@ -70,6 +76,12 @@ const rulesOf = ({ supervisorId }: MachineShard): Rules => ({
   info: {
     ...joining((texts) => sumInfo(texts, supervisorId)),
     isLocal: isLocalInfo,
+  },
+  role: {
+    waits: false,
+    words: ['info', 'replication'].map((word) => bytesOf(word)),
+    isLocal: (client) => !client.authenticated,
+    combine: (own, others) => withOtherFollowers(own, textsOf(others)),
   },
   'client|list': joining((texts) => texts.join('')),
   'client|kill': COUNTED,

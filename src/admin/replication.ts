@@ -10,7 +10,7 @@ import { sleep, messageOf } from '../env/env.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { sentOffset } from './follower-fields.ts';
+import { masterRole } from './follower-fields.ts';
 import { sentinelRole } from './sentinel.ts';
 import type { ServerContext } from './server-command.ts';
 import { ADMIN, integerOf, type PlainRow, syntaxError } from './server-row.ts';
@@ -88,10 +88,7 @@ async function psync(_view: View, args: Args, { client, server }: ServerContext)
 }
 
 function role(_view: View, _args: Args, { server, client }: ServerContext): Reply {
-  const followers = server.followers?.list() ?? [];
-  const online = followers.filter(({ isOnline }) => isOnline);
-  const listed = online.map(({ host, port, offset }) => [host, String(port), String(offset)]);
-  return sentinelRole(server, client) ?? server.transfer?.role() ?? ['master', sentOffset(followers), listed];
+  return sentinelRole(server, client) ?? server.transfer?.role() ?? masterRole(server.followers?.list() ?? []);
 }
 
 function sync(_view: View, _args: Args, { client, server }: ServerContext): Reply {

@@ -12,7 +12,7 @@ import { Tour } from './tour.ts';
 
 /** Only nodes and tools send these, except for the last two, which are for emergencies. test/docs/ runs an example of each. */
 const WITHOUT_STOP =
-  /^kv\.(?:archive|backup|restore|xrestore|vrestore|deliver|delolder|changeread|linkread|linkwrite|kill|forgetcentre)$/;
+  /^kv\.(?:archive|backup|restore|xrestore|vrestore|deliver|delolder|changeread|followerread|linkread|linkwrite|kill|forgetcentre)$/;
 
 const STOP_TIMEOUT_MS = 90_000;
 

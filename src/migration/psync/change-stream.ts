@@ -134,12 +134,17 @@ export class ChangeStream {
    * the databases anew, in one transaction.
    */
   private async replace(databases: readonly number[]): Promise<void> {
-    const { reads, keys, output } = this.deps;
+    const { server, reads, keys, output } = this.deps;
+    // A follower may have fewer databases, which does no harm while the others stay empty.
+    const isAll = databases.length === server.config.get('databases');
     output.add(['MULTI']);
+    if (isAll) output.add(['FLUSHALL']);
     for (const database of databases) {
       keys.forgetDatabase(database);
-      output.select(database);
-      output.add(['FLUSHDB']);
+      if (!isAll) {
+        output.select(database);
+        output.add(['FLUSHDB']);
+      }
       for await (const some of reads.keys(database)) {
         await reads.eachImage(
           some,

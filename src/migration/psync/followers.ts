@@ -22,6 +22,9 @@ import { Session, type SessionStart } from './session.ts';
 
 const TICK_MS = 1_000;
 
+/** A node that stops waits this long for its sessions, which may be waiting for other nodes. */
+const ENDING_MS = 2_000;
+
 /** The commands of a server that is Kvorum, and of one that is Redis 7 or newer. */
 const OF_KVORUM = 'KV.GET';
 const OF_REDIS_7 = 'FCALL';
@@ -87,11 +90,18 @@ export class Followers implements FollowerControl {
     return (await this.deps.records.all()).some((record) => record.id === id || isCopying(record));
   }
 
-  /** Resolves when the places of the followers are stored. */
+  /** Resolves when the places of the followers are stored, or that has taken too long. */
   async endAll(reason: string): Promise<void> {
     const all = [...this.sessions.values()];
     for (const { session } of all) session.end(reason);
-    await Promise.all(all.map(({ ended }) => ended));
+    if (all.length === 0) return;
+    const { timers } = this.deps.feed.server.env;
+    await new Promise<unknown>((resolve) => {
+      const timer = timers.after(ENDING_MS, () => resolve(undefined));
+      void Promise.all(all.map(({ ended }) => ended))
+        .then(resolve)
+        .finally(() => timer.cancel());
+    });
   }
 
   private async abilitiesAt(address: HostPort, greeting: Greeting, { connection }: Client): Promise<Abilities> {
@@ -132,7 +142,7 @@ export class Followers implements FollowerControl {
     client.noteFeeds();
     // A reply would become a part of the stream.
     client.connection.setReplyMode('off');
-    jobs.job({ name: 'followers', priority: 'high' }, async (job) => {
+    jobs.job({ name: 'followers', priority: 'high', isDetached: true }, async (job) => {
       const session = new Session({ feed, records, counts: this.counts }, start, job);
       const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true };
       // The next tick stores the place if this one cannot.

@@ -73,9 +73,10 @@ export class Records {
       await enableFeature(this.server.keyspace.features, feature);
     await this.value.change((records) => {
       const others = records.filter((each) => each.id !== record.id && !this.hasExpired(each));
-      const spare = others.length < MAX_RECORDS ? undefined : others.find((each) => each.finalOffset !== undefined);
-      if (others.length >= MAX_RECORDS && spare === undefined)
-        throw new CommandError(`ERR a cluster can have at most ${MAX_RECORDS} followers`);
+      if (others.length < MAX_RECORDS) return [...others, record];
+      const gone = others.filter((each) => this.goneSinceMs(each) <= record.seenMs);
+      const spare = gone.find(({ checkpoint }) => checkpoint === undefined) ?? gone[0];
+      if (spare === undefined) throw new CommandError(`ERR a cluster can have at most ${MAX_RECORDS} followers`);
       return [...others.filter((each) => each !== spare), record];
     });
     if (!this.isRecording)
@@ -89,9 +90,13 @@ export class Records {
     );
   }
 
-  private hasExpired({ seenMs, finalOffset }: FollowerRecord): boolean {
+  private goneSinceMs({ seenMs, finalOffset }: FollowerRecord): number {
+    return seenMs + (finalOffset === undefined ? RENEWAL_SLACK_MS : 0);
+  }
+
+  private hasExpired(record: FollowerRecord): boolean {
     const keptMs = this.server.config.get('repl-backlog-ttl') * 1000 || Infinity;
-    return seenMs + keptMs + (finalOffset === undefined ? RENEWAL_SLACK_MS : 0) < this.server.env.clock.wallMs();
+    return this.goneSinceMs(record) + keptMs < this.server.env.clock.wallMs();
   }
 
   /** Ends the recording when the last record has expired. A follower that loses this race makes a new copy. */

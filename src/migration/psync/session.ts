@@ -157,7 +157,7 @@ export class Session {
 
   /** Returns the place at which the stream begins. */
   private async copy(): Promise<LogPlace> {
-    const { reads, keys, output, confirmations } = this;
+    const { reads, keys, output } = this;
     const { counts, feed } = this.deps;
     const { record, from, abilities, takesUnsizedFile } = this.start;
     counts.copies++;
@@ -170,12 +170,16 @@ export class Session {
     await send({ server: feed.server, reads, keys, output, abilities, beforeEnd: () => this.storeStart(place) });
     this.isStreaming = true;
     // Commands right behind the file's mark would hide it from the follower.
-    while (takesUnsizedFile && confirmations.offset === undefined) {
-      output.check();
-      await this.job.sleep(POLL_MS);
-    }
+    if (takesUnsizedFile) await this.untilAcknowledged();
     this.logEvent('a follower has all keys, and now gets their changes', { keys: keys.copied });
     return place;
+  }
+
+  private async untilAcknowledged(): Promise<void> {
+    while (this.confirmations.offset === undefined) {
+      this.output.check();
+      await this.job.sleep(POLL_MS);
+    }
   }
 
   /** Must precede the bytes with which the follower adopts its new id, since the connection may break right after them. */

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, test, type TestContext } from 'node:test';
+import { freePort } from '../../support/free-port.ts';
 import { needs } from '../../support/programs.ts';
 import { succeeds } from '../../support/run-tool.ts';
 import { type ServerProcess, startKvorum } from '../../support/server-process.ts';
@@ -115,6 +116,18 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     assert.match(String(await ask(source, 'ROLE')), new RegExp(`^master,\\d+,127.0.0.1,${follower.port},\\d+$`));
     assert.match(String(await ask(source, 'CLIENT', 'LIST', 'TYPE', 'replica')), /^id=\d+ .* flags=S .*\n$/);
     assert.deepEqual(await lines(source, 'SET a 1', 'WAIT 1 100', 'KV.POLICY LIST'), ['OK', 0, []]);
+  });
+
+  void test('is in the metrics', async (t) => {
+    const port = await freePort();
+    const source = await owned(t, startKvorum({ flags: ['--metrics-port', String(port)] }));
+    await lines(source, 'JSON.SET document $ 1');
+    const follower = await owned(t, startFollower(source));
+    await untilConfirmed(source, follower);
+    const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+    for (const [name, value] of Object.entries({ online: '1', left_out: '1', lag_seconds: '[\\d.]+' }))
+      assert.match(text, new RegExp(`^kvorum_follower_${name}\\{follower="${follower.address}"\\} ${value}$`, 'm'));
+    assert.match(text, /^redis_connected_slaves 1$/m);
   });
 
   void test('resumes after a broken connection and a restart, but not after a crash', async (t) => {

@@ -133,11 +133,11 @@ class Run {
 
   /** Each writer goes on until the fault is over. */
   private async write(fault: Promise<void>): Promise<void> {
-    let isOver = false;
-    const over = fault.finally(() => (isOver = true));
+    const phase = { isOver: false };
+    const over = fault.finally(() => (phase.isOver = true));
     const each = this.options.commands / this.writers.length;
     const writing = this.writers.map(async (writer, i) => {
-      for (let sent = 0; sent < each || !isOver; sent += 50) {
+      for (let sent = 0; sent < each || !phase.isOver; sent += 50) {
         const { port } = this.cluster.node((i + sent / 50) % this.cluster.nodes.length);
         // A command that meets the fault may fail, and may have taken effect or not.
         await this.writeSome(port, writer).catch(() => sleep(50));

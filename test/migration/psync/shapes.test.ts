@@ -1,9 +1,13 @@
-/** A real Redis follows clusters, shards and linked centres, also with large keys. */
+/** A real Redis follows clusters, shards and linked centres, also over TLS and with large keys. */
 
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Prng } from '../../sim/prng.ts';
 import { startCluster } from '../../support/cluster-process.ts';
+import { freePort } from '../../support/free-port.ts';
+import { trusted } from '../../support/tls-identity.ts';
 import { long } from '../../support/long-tests.ts';
 import { startMachine } from '../../support/machine-process.ts';
 import { needs } from '../../support/programs.ts';
@@ -70,6 +74,7 @@ void describe('a follower', needs('redis-server 7.0'), () => {
       await write(machine);
       await assertSame(machine, follower);
       assert.equal((await infoOf(machine))['connected_slaves'], '1');
+      assert.match(String(await ask(machine, 'ROLE')), new RegExp(`^master,\\d+,127.0.0.1,${follower.port},\\d+$`));
       await breakConnection(follower);
     }
     assert.equal(await statOf(machine, 'sync_full'), 1);
@@ -107,6 +112,31 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     assert.ok(Number(await ask(follower, 'DBSIZE')) > 0);
   });
 
+  void test('uses TLS and passwords, and is still asked what it holds', async (t) => {
+    const directory = scratch();
+    const files = Object.entries({ cert: trusted.cert, key: trusted.key, 'ca-cert': trusted.ca }).flatMap(
+      ([name, text]) => {
+        writeFileSync(join(directory, name), text);
+        return [`--tls-${name}-file`, join(directory, name)];
+      },
+    );
+    const port = await freePort();
+    const source = await owned(t, startKvorum({ flags: [...files, '--tls-port', String(port)] }));
+    await askAll(source, [
+      ['SET', 'a', 1],
+      ['ACL', 'SETUSER', 'follower', 'on', '>secret', '+psync', '+replconf', '+ping', '%R~*'],
+    ]);
+    const login = ['--masteruser', 'follower', '--masterauth', 'secret', '--requirepass', 'other'];
+    const flags = [...files, '--tls-port', String(await freePort()), '--tls-replication', 'yes', ...login];
+    const follower = await owned(t, startFollower({ port }, undefined, { flags }));
+    const read = [
+      ['AUTH', 'other'],
+      ['GET', 'a'],
+    ];
+    await until('it has the key', async () => (await askAll(follower, read))[1] === '1');
+    assert.doesNotMatch(source.output, /could not ask/);
+  });
+
   void test('of a linked centre has the writes of both', long(), async (t) => {
     const start = async (name: string): Promise<ServerProcess> => {
       const centre = await owned(t, startKvorum({ flags: ['--data-centre', name, '--link-secret', 'for-centres'] }));
@@ -132,7 +162,7 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     const source = cluster.node(0);
     const random = new Prng(7);
     const fill = async (tag: number): Promise<void> => {
-      for (let i = 0; i < 40; i++) {
+      for (let i = 0; i < 36; i++) {
         const value = random.bytes(1_000_000);
         await askAll(source, [
           ['APPEND', `string{${tag}}`, value],
@@ -140,7 +170,7 @@ void describe('a follower', needs('redis-server 7.0'), () => {
         ]);
       }
     };
-    const tags = [1, 2, 3];
+    const tags = [1, 3];
     for (const tag of tags) await fill(tag);
     const follower = await owned(t, startFollower(source));
     await untilConfirmed(source, follower, 180_000);

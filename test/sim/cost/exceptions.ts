@@ -91,7 +91,7 @@ export const UNCOUNTED: readonly { readonly names: string; readonly why: string 
   { names: 'flushall swapdb', why: 'FLUSHALL is FLUSHDB for every database, and a cluster refuses SWAPDB.' },
   { names: 'migrate', why: 'It is DUMP and DEL around a request to another server.' },
   {
-    names: 'kv.xrestore kv.vrestore kv.changeread kv.changes kv.link',
-    why: 'They carry imports, the change feed and links, for which Redis sets no standard.',
+    names: 'kv.xrestore kv.vrestore kv.changeread kv.changes kv.followerread kv.link',
+    why: 'They carry imports, the change feed, followers and links, for which Redis sets no standard.',
   },
 ];

@@ -39,6 +39,20 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
     },
     needs: 'changes',
   },
+  followerLacksDeliveries: {
+    why: "a change of a stream's consumer groups gets no entry in the change log, so a follower never hears of it",
+    file: 'features/change-feed/log/change-log.js',
+    find: 'this.isFollowed ? detailsOf(',
+    replace: 'false ? detailsOf(',
+    needs: 'changes',
+  },
+  followerResumesAtTheEnd: {
+    why: 'a follower that resumes gets only the changes from then on',
+    file: 'migration/psync/session.js',
+    find: 'placeIn(checkpoint);',
+    replace: 'await reads.retrying(() => logs.start());',
+    needs: 'changes',
+  },
   deletesLaterWrites: {
     why: 'a deletion by prefix also takes the keys that were written after its reply',
     file: 'features/deletions/commands.js',

@@ -30,8 +30,6 @@ const FINAL_ROUNDS = 30;
 const HELD_KINDS = new Set(['string', 'list', 'set', 'hash', 'sorted-set', 'stream']);
 
 export class SimFollower {
-  copies = 0;
-  resumptions = 0;
   private readonly world: TalkerWorld;
   private readonly random: Prng;
   private readonly growing: string;
@@ -94,17 +92,19 @@ export class SimFollower {
 
   private async receive(connection: ByteConnection): Promise<void> {
     let isStreaming = false;
-    const acknowledge = (): void => void (isStreaming && connection.send('REPLCONF', 'ACK', this.place.offset));
+    const acknowledge = (): void => {
+      if (isStreaming) connection.send('REPLCONF', 'ACK', this.place.offset);
+    };
     void this.watch(connection, acknowledge);
     await connection.call('REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'version', '9.1.0');
     const reply = await connection.call('PSYNC', this.place.id, this.place.offset + 1);
-    this.world.note(`follower: ${reply instanceof RespError ? reply.message : (reply as RespSimple).text}`);
+    this.world.note(`follower: ${JSON.stringify(reply)}`);
     if (!(reply instanceof RespSimple)) return;
     const [word, id = '', offset] = reply.text.split(' ');
     if (word === 'FULLRESYNC') {
       const mark = String(await connection.upTo('\r\n')).slice('$EOF:'.length);
       await this.load(await connection.upTo(mark));
-    } else this.resumptions++;
+    }
     this.place = { id, offset: word === 'FULLRESYNC' ? Number(offset) : this.place.offset };
     isStreaming = true;
     acknowledge();
@@ -132,7 +132,6 @@ export class SimFollower {
   }
 
   private async load(file: Buffer): Promise<void> {
-    this.copies++;
     this.data = emptyData();
     const window = new FileWindow(file.length + 1);
     window.room().set(file);
