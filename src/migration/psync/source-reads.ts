@@ -1,5 +1,6 @@
 /** The quorum reads from which a follower's copy and stream are made. A read that fails is repeated. */
 
+import { retryMs } from '../../background/retry.ts';
 import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { Reply } from '../../commands/reply.ts';
@@ -23,7 +24,6 @@ import { imageForm, type KeyImage, type Part, wireImageRequest, wireKeyImage } f
 
 const READS_AT_ONCE = 128;
 const SCAN_COUNT = 1_000;
-const RETRY_MS = 100;
 
 /** A key in latin1, and what is wanted of it. */
 export interface WantedKey {
@@ -116,7 +116,7 @@ export class SourceReads {
         if (!(error instanceof CommandError || isStorageError(error)) || nowMs > untilMs) throw error;
       }
       await this.deps.onFailure();
-      await job.sleep(RETRY_MS);
+      await job.sleep(retryMs.CATCH_UP);
     }
   }
 
