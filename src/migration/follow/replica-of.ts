@@ -191,31 +191,36 @@ export class ReplicaOf implements TransferControl {
   }
 
   private async checkSource(source: Endpoint): Promise<void> {
-    const { server } = this.parts;
     const connections = new SourceConnections(impatient(this.deps), this.addressOf(source));
     try {
       const masters = await connections.masters();
-      // The copy would begin by deleting the data that it is meant to read.
-      const [id] = await connections.pipeline(source, 0, [['CLUSTER', 'MYID']]);
-      const [info] = await connections.pipeline(source, 0, [['INFO', 'server']]);
-      const isMember = server.cluster?.topology?.members.some(({ identity }) => identity === String(id)) === true;
-      if (isMember || String(info).includes(`run_id:${server.runId}`)) {
+      // In both cases the copy would begin by deleting the data that it is meant to read.
+      if (await this.isOwn(connections, source))
         throw new Error(`${formatHostPort(source)} is this node, or a member of its cluster`);
-      }
-      await this.refuseCycle(connections, source);
+      if (await this.isFollower(connections, source))
+        throw new Error(`${formatHostPort(source)} follows this server; two servers cannot follow each other`);
       await this.parts.directives.compare(connections, masters, true);
     } finally {
       connections.close();
     }
   }
 
-  /** A server that follows this one has only a copy of the data that would be deleted first. */
-  private async refuseCycle(connections: SourceConnections, source: Endpoint): Promise<void> {
+  private async isOwn(connections: SourceConnections, at: Endpoint): Promise<boolean> {
+    const { server } = this.parts;
+    const [id] = await connections.pipeline(at, 0, [['CLUSTER', 'MYID']]);
+    const [info] = await connections.pipeline(at, 0, [['INFO', 'server']]);
+    const isMember = server.cluster?.topology?.members.some(({ identity }) => identity === String(id)) === true;
+    return isMember || String(info).includes(`run_id:${server.runId}`);
+  }
+
+  private async isFollower(connections: SourceConnections, source: Endpoint): Promise<boolean> {
     const [info] = await connections.pipeline(source, 0, [['INFO', 'replication']]);
     const field = (name: string): string => new RegExp(`^${name}:(.*)$`, 'm').exec(String(info))?.[1] ?? '';
-    if (field('role') !== 'slave') return;
-    if (await this.parts.server.followers?.isFollower(field('master_replid'), source))
-      throw new Error(`${formatHostPort(source)} follows this server; two servers cannot follow each other`);
+    if (field('role') !== 'slave') return false;
+    if ((await this.parts.server.followers?.isFollower(field('master_replid'), source)) === true) return true;
+    // One that has not been accepted yet is known only by its master's address, which may be another server's and down.
+    const master = { host: field('master_host'), port: Number(field('master_port')) };
+    return field('master_link_status') === 'down' && (await this.isOwn(connections, master).catch(() => false));
   }
 
   private addressOf({ host, port }: Endpoint): ServerAddress {

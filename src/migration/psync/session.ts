@@ -26,6 +26,9 @@ import { SourceReads } from './source-reads.ts';
 
 const PING_MS = 1_000;
 
+/** A change of the policies reaches all healthy members within this time. */
+const SPREAD_MS = 2_000;
+
 export interface SessionDeps {
   readonly feed: FeedDeps;
   readonly records: Records;
@@ -162,7 +165,7 @@ export class Session {
     const { record, from, abilities, takesUnsizedFile } = this.start;
     counts.copies++;
     if (from.id !== '?') counts.notResumed++;
-    const place = await reads.retrying(() => this.logs.start());
+    const place = await this.firstPlace();
     await output.write(bytesOf(`+FULLRESYNC ${record.id} 0\r\n`));
     this.logEvent('sending all keys to a follower');
     for (const loss of this.indexLosses()) this.reportLoss(loss);
@@ -173,6 +176,17 @@ export class Session {
     if (takesUnsizedFile) await this.untilAcknowledged();
     this.logEvent('a follower has all keys, and now gets their changes', { keys: keys.copied });
     return place;
+  }
+
+  /** A member that has yet to hear of the first follower would count as one that has lost entries. */
+  private async firstPlace(): Promise<LogPlace> {
+    const untilMs = this.nowMs() + SPREAD_MS;
+    for (;;) {
+      const place = await this.reads.retrying(() => this.logs.start());
+      const answered = place.witnesses?.length ?? 0;
+      if (answered > this.deps.feed.peers.others().length || this.nowMs() > untilMs) return place;
+      await this.job.sleep(POLL_MS);
+    }
   }
 
   private async untilAcknowledged(): Promise<void> {

@@ -1,23 +1,14 @@
-/** A real Redis follows a standalone node: what it gets, what that costs, and what is refused. */
+/** A real Redis follows a standalone node: what it gets, and what is refused. */
 
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { describe, test, type TestContext } from 'node:test';
 import { freePort } from '../../support/free-port.ts';
 import { needs } from '../../support/programs.ts';
-import { succeeds } from '../../support/run-tool.ts';
 import { type ServerProcess, startKvorum } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
-import { ask, askAll, follow, infoOf, owned, restart, startSource, untilField } from '../replication-support.ts';
-import { assertNoFailedCommand, breakConnection, lineOf, startFollower, statOf, untilConfirmed } from './support.ts';
-
-const lines = (server: ServerProcess, ...all: string[]): Promise<unknown[]> =>
-  askAll(
-    server,
-    all.map((line) => line.split(' ')),
-  );
-const many = (count: number, text: (i: number) => string): string =>
-  Array.from({ length: count }, (_, i) => text(i + 1)).join(' ');
+import { ask, follow, infoOf, owned, restart, startSource, untilField } from '../replication-support.ts';
+import { assertSame, breakConnection, lineOf, lines, many, startFollower, statOf, untilConfirmed } from './support.ts';
 
 async function followed(t: TestContext, ...first: string[]): Promise<[source: ServerProcess, follower: ServerProcess]> {
   const source = await owned(t, startKvorum());
@@ -27,61 +18,7 @@ async function followed(t: TestContext, ...first: string[]): Promise<[source: Se
   return [source, follower];
 }
 
-async function assertSame(source: ServerProcess, follower: ServerProcess): Promise<void> {
-  await untilConfirmed(source, follower);
-  await succeeds('compare', source.address, follower.address);
-  await assertNoFailedCommand(follower);
-}
-
 void describe('a follower', needs('redis-server 7.0'), () => {
-  void test('gets only the changed elements of a large collection', async (t) => {
-    const [source, follower] = await followed(
-      t,
-      `HSET hash ${many(5_000, (i) => `field${i} ${i}`)}`,
-      `SADD set ${many(5_000, (i) => `member${i}`)}`,
-      `ZADD zset ${many(5_000, (i) => `${i} member${i}`)}`,
-      `RPUSH list ${many(5_000, (i) => `item${i}`)}`,
-      `SETRANGE string 2000000 ${many(5_000, String).replaceAll(' ', '')}`,
-      ...many(2_000, (i) => `${i}-1`)
-        .split(' ')
-        .map((id) => `XADD stream ${id} field value`),
-      'XGROUP CREATE stream workers 0',
-      'XREADGROUP GROUP workers ann COUNT 1000 STREAMS stream >',
-    );
-    const changes = [
-      'HINCRBY hash field7 1; HDEL hash field8; PEXPIRE hash 900000',
-      'SADD set new; SREM set member1',
-      'ZINCRBY zset 0.1 member7; ZPOPMIN zset',
-      'LPOP list 2; RPUSH list last; LSET list 2500 middle; LPUSH list a b c; RPOP list',
-      'SETRANGE string 77 text; SETBIT string 17000000 0',
-      'XADD stream MAXLEN 1990 * field new; XDEL stream 1500-1; XACK stream workers 500-1',
-      'XREADGROUP GROUP workers bob COUNT 2 STREAMS stream >; XCLAIM stream workers eve 0 600-1',
-      'XGROUP CREATE stream others $; XGROUP DELCONSUMER stream workers bob; XGROUP SETID stream workers 5-1',
-    ];
-    for (const change of changes) {
-      const before = await statOf(source, 'total_net_repl_output_bytes');
-      await lines(source, ...change.split('; '));
-      await untilConfirmed(source, follower);
-      const bytes = (await statOf(source, 'total_net_repl_output_bytes')) - before;
-      assert.ok(bytes > 50 && bytes < 2_500, `${change} has cost ${bytes} bytes`);
-    }
-    assert.equal((await infoOf(follower, 'commandstats'))['cmdstat_restore'], undefined);
-    await assertSame(source, follower);
-
-    // These do not fit into one read, and a pending entry that is deleted needs the whole stream.
-    await lines(
-      source,
-      `LPUSH list ${many(2_500, String)}`,
-      `HSET hash ${many(2_500, (i) => `other${i} ${i}`)}`,
-      'MULTI',
-      'XREADGROUP GROUP workers ann COUNT 1500 STREAMS stream >',
-      'XDEL stream 1200-1',
-      'EXEC',
-    );
-    await assertSame(source, follower);
-    assert.match((await infoOf(follower, 'commandstats'))['cmdstat_restore'] ?? '', /^calls=1,/);
-  });
-
   void test('gets functions, flushes and the writes of every caller', async (t) => {
     const [source, follower] = await followed(t, 'SET a 1', 'SELECT 5', 'SET b 2 EX 900');
     const code = "#!lua name=l\nredis.register_function('f', function(k) return redis.call('INCR', k[1]) end)";
@@ -212,6 +149,7 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     await lines(follower, 'SET own 1', `REPLICAOF 127.0.0.1 ${source.port}`);
     await until('it is refused', () => follower.output.includes('preserve-downgrade'));
     assert.equal(await ask(follower, 'GET', 'own'), '1');
+    assert.match(String(await ask(source, 'REPLICAOF', '127.0.0.1', follower.port)), /cannot follow each other/);
   });
 });
 

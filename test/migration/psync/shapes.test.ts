@@ -18,7 +18,7 @@ import { until } from '../../support/until.ts';
 import { ask, askAll, infoOf, owned } from '../replication-support.ts';
 import { LargeWrites } from './large-writes.ts';
 import { runFollowers } from './run.ts';
-import { assertNoFailedCommand, breakConnection, startFollower, statOf, untilConfirmed } from './support.ts';
+import { assertSame, breakConnection, startFollower, statOf, untilConfirmed } from './support.ts';
 
 const FLAGS = ['--request-timeout', '30000'];
 
@@ -29,12 +29,6 @@ function writer(seed: number, prefix?: string): (server: ServerProcess) => Promi
       server,
       Array.from({ length: 200 }, () => writes.next()),
     );
-}
-
-async function assertSame(source: ServerProcess, follower: ServerProcess): Promise<void> {
-  await untilConfirmed(source, follower);
-  await succeeds('compare', source.address, follower.address);
-  await assertNoFailedCommand(follower);
 }
 
 void describe('a follower', needs('redis-server 7.0'), () => {

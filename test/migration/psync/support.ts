@@ -1,9 +1,10 @@
 /** What the tests of followers share. */
 
 import assert from 'node:assert/strict';
-import { type ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { succeeds } from '../../support/run-tool.ts';
+import type { ServerProcess, StartOptions } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
-import { ask, type At, infoOf, startSource } from '../replication-support.ts';
+import { ask, askAll, type At, infoOf, startSource } from '../replication-support.ts';
 
 export type FollowerLine = Partial<Record<string, string>>;
 
@@ -51,3 +52,19 @@ export async function assertNoFailedCommand(follower: ServerProcess): Promise<vo
 export async function breakConnection(follower: At): Promise<void> {
   await ask(follower, 'CLIENT', 'KILL', 'TYPE', 'master');
 }
+
+export async function assertSame(source: ServerProcess, follower: ServerProcess): Promise<void> {
+  await untilConfirmed(source, follower);
+  await succeeds('compare', source.address, follower.address);
+  await assertNoFailedCommand(follower);
+}
+
+/** Sends commands whose words are separated by spaces. */
+export const lines = (server: ServerProcess, ...all: string[]): Promise<unknown[]> =>
+  askAll(
+    server,
+    all.map((line) => line.split(' ')),
+  );
+
+export const many = (count: number, text: (i: number) => string): string =>
+  Array.from({ length: count }, (_, i) => text(i + 1)).join(' ');
