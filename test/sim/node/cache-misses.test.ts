@@ -69,7 +69,8 @@ class Walk {
 
   /** Such a cursor would keep its tables on disk until the node restarts. */
   async leakedCursors(): Promise<number> {
-    await this.stage.loop.advance(1_000);
+    // The source of a copy that its receiver no longer needs closes its cursor after ten seconds.
+    await this.stage.loop.advance(11_000);
     return this.caches.reduce((count, { interrupted }) => count + interrupted.size, 0);
   }
 
