@@ -23,8 +23,8 @@ export const POLL_MS = 40;
 const ENTRIES_AT_ONCE = 2_000;
 const WITNESS_MS = 1_000;
 
-/** A round waits this long for a flush to reach all slots, since it would copy the keys of the others in vain. */
-const FLUSH_PATIENCE_MS = 5_000;
+/** A round gathers entries for at most this long. */
+const GATHER_MS = 5_000;
 
 /** The bytes of the cells in one request. */
 const MAX_REQUEST_BYTES = 64 * 1024;
@@ -99,15 +99,16 @@ export class ChangeStream {
 
   private async gather(changed: ChangedKeys): Promise<{ flushed: Set<number>; hasMore: boolean }> {
     const { server, job, flushes } = this.deps;
-    const patientUntilMs = monotonicMs(server.env.clock) + FLUSH_PATIENCE_MS;
+    const untilMs = monotonicMs(server.env.clock) + GATHER_MS;
     const flushed = new Set<number>();
     for (;;) {
       const { entries, hasMore } = await this.readLogs();
       for (const entry of entries) changed.add(entry);
       const found = await flushes.findIn(entries);
       for (const database of found) flushed.add(database);
+      // Until a flush has reached all slots, the keys of the others would be copied in vain.
       const isFlushing = found.length > 0 && server.rows?.isShared === true;
-      if (changed.isFull || !(hasMore || isFlushing) || monotonicMs(server.env.clock) > patientUntilMs)
+      if (changed.isFull || !(hasMore || isFlushing) || monotonicMs(server.env.clock) > untilMs)
         return { flushed, hasMore };
       await (hasMore ? job.rest() : job.sleep(POLL_MS));
     }

@@ -18,6 +18,7 @@ import { type Abilities, abilitiesOf, TELLING_COMMANDS } from './abilities.ts';
 import { randomName } from './first-copy.ts';
 import { probe } from './probe.ts';
 import type { Checkpoint, FollowerRecord, Records } from './records.ts';
+import { mayPass } from './source-reads.ts';
 import { Session, type SessionStart } from './session.ts';
 
 const TICK_MS = 1_000;
@@ -144,9 +145,8 @@ export class Followers implements FollowerControl {
     client.connection.setReplyMode('off');
     jobs.job({ name: 'followers', priority: 'high', isDetached: true }, async (job) => {
       const session = new Session({ feed, records, counts: this.counts }, start, job);
-      const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true };
-      // The next tick stores the place if this one cannot.
-      const ticker = jobs.every(ticks, () => session.tick().catch(() => undefined));
+      const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true, isTransient: mayPass };
+      const ticker = jobs.every(ticks, () => session.tick());
       const ended = session.run();
       this.sessions.set(client, { session, ended });
       await ended;

@@ -20,9 +20,9 @@ import { Confirmations, placeIn, type SentRound } from './confirmations.ts';
 import { sendSized, sendUnsized } from './first-copy.ts';
 import { Flushes } from './flushes.ts';
 import { FollowerKeys, lossText } from './follower-keys.ts';
-import { Output } from './output.ts';
+import { Disconnected, Output } from './output.ts';
 import type { Checkpoint, FollowerRecord, Records } from './records.ts';
-import { SourceReads } from './source-reads.ts';
+import { mayPass, SourceReads } from './source-reads.ts';
 
 const PING_MS = 1_000;
 
@@ -104,7 +104,10 @@ export class Session {
       await this.stream((await this.resume()) ?? (await this.copy()));
     } catch (error) {
       if (error instanceof LostPlace) this.confirmations.forget();
-      log.warn('a follower is disconnected', { event: 'link', follower, reason: this.failure ?? messageOf(error) });
+      const isExpected =
+        error instanceof Disconnected || error instanceof LostPlace || mayPass(error) || this.job.signal.aborted;
+      const reason = this.failure ?? messageOf(error);
+      log[isExpected ? 'warn' : 'error']('a follower is disconnected', { event: 'link', follower, reason });
     }
     this.start.client.connection.close();
     await this.save({ finalOffset: this.output.offset }).catch((error: unknown) => {

@@ -59,11 +59,12 @@ export class SourceReads {
       const some = keys.slice(at, at + READS_AT_ONCE);
       const images = await this.retrying(() => this.read(some));
       for (const [i, key] of some.entries()) {
-        const image = images[i] as KeyImage;
-        const isLarge = image.form === imageForm.TOO_LARGE;
-        const busy = take(key, isLarge ? await this.retrying(() => this.readLarge(key)) : image);
+        let image = images[i] as KeyImage;
+        if (image.form === imageForm.LARGE_PART) image = await this.retrying(() => this.readLarge(key, key.part));
+        if (image.form === imageForm.LARGE_KEY) image = await this.retrying(() => this.readLarge(key, undefined));
+        const busy = take(key, image);
         if (busy !== undefined) await busy;
-        if (isLarge) await flush();
+        if (image !== images[i]) await flush();
       }
       await flush();
       await this.deps.job.rest();
@@ -113,7 +114,7 @@ export class SourceReads {
         if (untilMs === undefined)
           server.env.log.debug('a read for a follower has failed', { reason: messageOf(error) });
         untilMs ??= nowMs + server.config.get('repl-timeout') * 1000;
-        if (!(error instanceof CommandError || isStorageError(error)) || nowMs > untilMs) throw error;
+        if (!mayPass(error) || nowMs > untilMs) throw error;
       }
       await this.deps.onFailure();
       await job.sleep(retryMs.CATCH_UP);
@@ -133,8 +134,8 @@ export class SourceReads {
     );
   }
 
-  private async readLarge({ database, key }: WantedKey): Promise<KeyImage> {
-    const request = wireImageRequest.encode({ abilities: this.deps.abilities, mayBeLarge: true, part: undefined });
+  private async readLarge({ database, key }: WantedKey, part: Part | undefined): Promise<KeyImage> {
+    const request = wireImageRequest.encode({ abilities: this.deps.abilities, mayBeLarge: true, part });
     const words = Args.ofList([FOLLOWER_READ, bytesOf(key), request]);
     const { rows, config } = this.deps.server;
     const client = this.clientIn(database, true);
@@ -168,6 +169,11 @@ export class SourceReads {
     client.cluster.choose(QUORUM);
     return client;
   }
+}
+
+/** Whether the error comes from the state of the cluster or the disk, and not from a bug. */
+export function mayPass(error: unknown): boolean {
+  return error instanceof CommandError || isStorageError(error);
 }
 
 async function fill(stream: StreamedBulk, buffer: Uint8Array): Promise<void> {

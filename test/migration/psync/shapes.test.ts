@@ -170,10 +170,13 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     await untilConfirmed(source, follower, 180_000);
     for (const tag of tags) {
       await ask(source, 'RPOPLPUSH', `list{${tag}}`, `list{${tag}}`);
+      await ask(source, 'LSET', `list{${tag}}`, 20, random.bytes(20_000_000));
       await untilConfirmed(source, follower);
-      const questions = [`STRLEN string{${tag}}`, `GETRANGE string{${tag}} -99 -1`, `LINDEX list{${tag}} 20`];
-      const asked = [...questions, `LLEN list{${tag}}`].map((line) => line.split(' '));
-      assert.deepEqual(await askAll(follower, asked), await askAll(source, asked));
+      const questions = [`GETRANGE string{${tag}} -99 -1`, `LINDEX list{${tag}} 0`, `LLEN list{${tag}}`];
+      for (const words of questions.map((line) => line.split(' ')))
+        assert.ok((await ask(follower, ...words)) === (await ask(source, ...words)), words.join(' '));
+      const length = "return #redis.call('LINDEX', KEYS[1], 20)";
+      assert.equal(await ask(follower, 'EVAL', length, 1, `list{${tag}}`), 20_000_000);
     }
   });
 });

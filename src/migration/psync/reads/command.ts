@@ -19,6 +19,9 @@ import { frontOf, isSmall, wholeImage } from './whole-image.ts';
 
 export const FOLLOWER_READ = 'kv.followerread';
 
+/** Only a very long element makes a part longer than this. */
+const SMALL_PART_BYTES = 512 * 1024;
+
 export const followerRead: Command = keyCommand({
   name: FOLLOWER_READ,
   arity: 3,
@@ -52,9 +55,12 @@ function read(view: View, args: Args): Reply {
   if (!holdsType(abilities, row.type))
     return wireKeyImage.encode({ ...NO_IMAGE, loss: `the follower lacks the type ${typeName(row.type)}` });
   const changed = part && partImage(view, row, { key: args.at(1), abilities, part });
-  if (changed !== undefined) return wireKeyImage.encode(changed);
+  if (changed !== undefined) {
+    if (changed.body.length <= SMALL_PART_BYTES) return wireKeyImage.encode(changed);
+    return mayBeLarge ? largeReply(view, changed) : wireKeyImage.encode({ ...NO_IMAGE, form: imageForm.LARGE_PART });
+  }
   if (isSmall(view, row)) return wireKeyImage.encode(wholeImage(view, row, abilities));
-  if (!mayBeLarge) return wireKeyImage.encode({ ...NO_IMAGE, form: imageForm.TOO_LARGE });
+  if (!mayBeLarge || part !== undefined) return wireKeyImage.encode({ ...NO_IMAGE, form: imageForm.LARGE_KEY });
   const length = row.isInPieces ? view.stringLength(row) : 0;
   const pieces = length === 0 ? undefined : view.stream(row, 0, length);
   if (pieces === undefined) return largeReply(view, wholeImage(view, row, abilities));

@@ -35,8 +35,10 @@ export const imageForm = {
   PAYLOAD: 2,
   /** The body is commands that bring a part of the key up to date. */
   COMMANDS: 3,
-  /** The key must be read again with `mayBeLarge`. */
-  TOO_LARGE: 4,
+  /** The whole key must be read, with `mayBeLarge`. */
+  LARGE_KEY: 4,
+  /** The same part must be read again, with `mayBeLarge`. */
+  LARGE_PART: 5,
 } as const;
 
 export const wireKeyImage = wire.struct({
