@@ -29,8 +29,10 @@ const FINAL_ROUNDS = 30;
 
 const HELD_KINDS = new Set(['string', 'list', 'set', 'hash', 'sorted-set', 'stream']);
 
+export type FollowerWorld = Pick<TalkerWorld, 'loop' | 'network' | 'targets' | 'isOpen' | 'note' | 'violation'>;
+
 export class SimFollower {
-  private readonly world: TalkerWorld;
+  private readonly world: FollowerWorld;
   private readonly random: Prng;
   private readonly growing: string;
   private readonly life: Life;
@@ -43,7 +45,7 @@ export class SimFollower {
   private grown = '';
 
   /** `growing` names a string that is only appended to, so each value must begin with the one before it. */
-  constructor(world: TalkerWorld, random: Prng, growing: string) {
+  constructor(world: FollowerWorld, random: Prng, growing: string) {
     this.world = world;
     this.random = random;
     this.growing = growing;
@@ -53,6 +55,11 @@ export class SimFollower {
 
   start(): void {
     this.following ??= this.follow();
+  }
+
+  /** Requires: only database 0 is in use. */
+  get(key: string): Promise<unknown> {
+    return this.data.run('GET', key);
   }
 
   /** Disconnects, and returns how it differs from the cluster. Requires: nothing goes wrong any more. */
