@@ -9,6 +9,7 @@ import type { Client } from '../dispatch/client.ts';
 import { coverageOf } from '../dispatch/cluster/shard.ts';
 import { slotCountsOf } from './slot-counts.ts';
 import { type InfoFields, infoText } from './info-format.ts';
+import { pauseFields } from './info-pause.ts';
 import {
   clientFields,
   commandStatFields,
@@ -64,7 +65,10 @@ function keyspaceFor(server: Server, client?: Client): InfoFields {
 /** By the names that INFO takes, in the order in which they are shown. */
 const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['server', { title: 'Server', isDefault: true, fields: serverFields }],
-  ['clients', { title: 'Clients', isDefault: true, fields: clientFields }],
+  [
+    'clients',
+    { title: 'Clients', isDefault: true, fields: (server) => [...clientFields(server), ...pauseFields(server)] },
+  ],
   ['memory', { title: 'Memory', isDefault: true, fields: memoryFields }],
   ['persistence', { title: 'Persistence', isDefault: true, fields: persistenceFields }],
   ['stats', { title: 'Stats', isDefault: true, fields: statFields }],

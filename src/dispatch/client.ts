@@ -90,6 +90,8 @@ export class Client {
   isFollower = false;
   /** Its command waits for rows (blocking/blocked-clients.ts). */
   isWaiting = false;
+  /** Its command waits for the end of a pause (pause.ts). */
+  isPaused = false;
   /** Its CLIENT TRACKING settings, or undefined if tracking is off. */
   tracking: Tracking | undefined = undefined;
   /** Its subscriptions, if any. */

@@ -12,10 +12,10 @@ export type PauseMode = 'none' | 'write' | 'all';
 
 export class Pause {
   mode: PauseMode = 'none';
+  /** What CLIENT PAUSE asked for. */
+  asked: PauseMode = 'none';
   untilMs = 0;
   private readonly env: Env;
-  /** What CLIENT PAUSE asked for. */
-  private asked: PauseMode = 'none';
   private timer: Timer | undefined = undefined;
   private holdTimer: Timer | undefined = undefined;
   private waiters: (() => void)[] = [];

@@ -99,6 +99,8 @@ export class ClusterWaits implements SharedWaits {
   private readonly startingPoints = new StartingPoints();
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
+  /** The number of tries that may write, and of elements that are being put back. */
+  private pops = 0;
   private isFinishing = false;
   private handedOutMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
@@ -112,6 +114,10 @@ export class ClusterWaits implements SharedWaits {
 
   get isShared(): boolean {
     return this.rows.isShared;
+  }
+
+  get isPopping(): boolean {
+    return this.pops > 0;
   }
 
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined {
@@ -171,7 +177,7 @@ export class ClusterWaits implements SharedWaits {
   private wait(blocking: BlockingCommand, timeoutMs: number): Promise<Reply> {
     return new Promise((answer) => {
       const waiter = new Waiter({ ...blocking, answer });
-      waiter.isTrying = true;
+      this.beginTry(waiter);
       this.blocked.add(waiter, timeoutMs);
       this.starting.add(waiter);
       this.track(this.begin(waiter));
@@ -221,7 +227,7 @@ export class ClusterWaits implements SharedWaits {
       const at = places.find(
         (i) => places.length === 1 || equalBytes(args.at(i), (reply as Uint8Array[])[0] as Uint8Array),
       );
-      this.track(this.putBack(waiter, at as number, reply));
+      this.startPutBack(waiter, at as number, reply);
       return false;
     });
   }
@@ -402,7 +408,7 @@ export class ClusterWaits implements SharedWaits {
         waiter.missed.push(row);
         continue;
       }
-      waiter.isTrying = true;
+      this.beginTry(waiter);
       const found = await this.tryWord(waiter, row, at, false);
       this.rest(waiter);
       // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
@@ -410,9 +416,15 @@ export class ClusterWaits implements SharedWaits {
     }
   }
 
+  private beginTry(waiter: Waiter): void {
+    waiter.isTrying = true;
+    if (waiter.command.access !== 'read') this.pops++;
+  }
+
   /** The try is over. */
   private rest(waiter: Waiter): void {
     waiter.isTrying = false;
+    if (waiter.command.access !== 'read') this.pops--;
     const { table } = this.blocked;
     for (const row of waiter.missed) table.changed(row);
     waiter.missed = [];
@@ -468,8 +480,7 @@ export class ClusterWaits implements SharedWaits {
     }
     const workUs = this.server.env.clock.monotonicUs() - startUs;
     const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
-    if (!this.handOut(waiter, told, workUs) && !(reply instanceof ErrorReply))
-      this.track(this.putBack(waiter, at, reply));
+    if (!this.handOut(waiter, told, workUs) && !(reply instanceof ErrorReply)) this.startPutBack(waiter, at, reply);
     return true;
   }
 
@@ -499,6 +510,11 @@ export class ClusterWaits implements SharedWaits {
 
   private isWaiting(waiter: Waiter): boolean {
     return this.blocked.table.waits(waiter) && waiter.client.connection.isOpen;
+  }
+
+  private startPutBack(waiter: Waiter, at: number, taken: Reply): void {
+    this.pops++;
+    this.track(this.putBack(waiter, at, taken).finally(() => this.pops--));
   }
 
   /** Puts an element back whose client has gone. */

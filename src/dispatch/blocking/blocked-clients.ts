@@ -69,6 +69,8 @@ export interface SharedWaits {
   readonly isShared: boolean;
   /** The waiters that are still in their first try. They have no fixed place among the others yet, so they do not count as blocked. */
   readonly starting: ReadonlySet<Waiter>;
+  /** Whether an element may be being taken for a waiter, or put back. */
+  readonly isPopping: boolean;
   /** Parks the command and tries its rows. Returns undefined if these arguments do not wait, or are invalid. */
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined;
   /** Returns a promise if the command has to wait for a blocking read that arrived before it. */
@@ -186,6 +188,11 @@ export class BlockedClients {
   /** Number of waiters that have found nothing, and have their place in the order. */
   get blockedCount(): number {
     return this.count - [...(this.shared?.starting ?? [])].filter((waiter) => this.table.waits(waiter)).length;
+  }
+
+  /** Whether an element may still be taken for a waiter, or put back, without any further write. */
+  get isPopping(): boolean {
+    return this.shared?.isShared === true ? this.shared.isPopping : this.table.hasHeldRows;
   }
 
   /** Number of waiters with a timeout. */

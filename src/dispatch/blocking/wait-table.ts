@@ -28,6 +28,10 @@ export class WaitTable<W> {
     return this.byRow.size;
   }
 
+  get hasHeldRows(): boolean {
+    return this.held.size > 0;
+  }
+
   waits(waiter: W): boolean {
     return this.rowsOf.has(waiter);
   }

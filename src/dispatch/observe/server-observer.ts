@@ -226,7 +226,9 @@ export class ServerObserver implements CommandObserver {
   /** Waits while a pause applies to this command. */
   private async afterPause(client: Client, command: AnyCommand, args: Args): Promise<void> {
     const { server } = this;
+    client.isPaused = true;
     while (server.pause.mode !== 'none' && mustPause(server, client, command, args)) await server.pause.over();
+    client.isPaused = false;
   }
 
   private slowedDown(delayMs: number): Promise<void> {
