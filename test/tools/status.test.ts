@@ -441,3 +441,38 @@ void test('a cluster node that refuses to name the members is not called standal
   const nodes = [node('a:1', { cluster_enabled: '1' }, { member: undefined })];
   assert.match(textOf({ cluster: new Map(), nodes }), /^a cluster node that DOES NOT REPORT the other members/);
 });
+
+void test('followers are listed, and one that lags or lacks keys is a problem', () => {
+  const line = (port: number, rest: string): string => `ip=10.0.0.9,port=${port},replid=r${port},${rest}`;
+  const facts = cluster([
+    node('a:1', {
+      follower0: line(7001, 'state=online,copied_keys=9,lag_ms=60,left_out=0'),
+      follower1: line(7002, 'state=copy,copied_keys=1500,lag_ms=-1,left_out=0'),
+    }),
+    node('b:1', {
+      follower0: line(7003, 'state=online,copied_keys=9,lag_ms=12000,left_out=2'),
+      follower0_left_out: '"a", "b"',
+    }),
+    node('c:1'),
+  ]);
+  assert.deepEqual(found(facts), {
+    problems: [
+      'the follower 10.0.0.9:7003 cannot hold all of 2 keys or indexes: "a", "b"',
+      'the follower 10.0.0.9:7003 is 12 s behind',
+    ],
+    notices: ['the follower 10.0.0.9:7002 is being sent its copy: 1500 keys so far'],
+  });
+  assert.deepEqual(statusText(facts, []).match(/^follower .*/gm), [
+    'follower 10.0.0.9:7001 at a:1: online, lag 60 ms, nothing left out',
+    'follower 10.0.0.9:7002 at a:1: copying, 1500 keys so far, nothing left out',
+    'follower 10.0.0.9:7003 at b:1: online, lag 12,000 ms, 2 left out',
+  ]);
+});
+
+void test('a long pause is a problem, and a short one is not', () => {
+  const pausedFor = (seconds: number): Record<string, string> => ({
+    paused_until_time: String(NOW_MS / 1000 + seconds),
+  });
+  const { problems } = found(cluster([node('a:1', pausedFor(86_400)), node('b:1', pausedFor(30)), node('c:1')]));
+  assert.deepEqual(problems, ['writes wait at a:1, because of CLIENT PAUSE or a cut-over']);
+});

@@ -15,6 +15,7 @@ import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
 import { ofOrdering } from './ordering.ts';
 import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
+import { ofFollowers } from './followers.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
 import { isShardDown, ofMachines } from './machines.ts';
@@ -31,6 +32,7 @@ import {
   type SlowCommand,
   type SlowReader,
 } from './node-facts.ts';
+import { ofPauses } from './pauses.ts';
 import { ofFewCopies, ofLostCopies, ofMoves, ofNotServing, ofUnservedSlots, ofVoters } from './slots.ts';
 import { ofUntagged } from './untagged.ts';
 
@@ -61,6 +63,8 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCluster(facts),
     ...ofCentres(facts),
     ...ofLinks(facts),
+    ...ofFollowers(nodes),
+    ...ofPauses(nodes, nowMs),
     ...ofAccess(nodes),
     ...ofBusExposure(nodes),
     ...ofDetours(nodes),

@@ -19,14 +19,15 @@ import {
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
 import type { Finding } from './finding.ts';
 import { findingsOf } from './findings.ts';
+import { followersOf } from './followers.ts';
 import { type ClusterFacts } from './node-facts.ts';
 import { statusText } from './status-text.ts';
 
 const statusHelp = `kvorum status [[--server] HOST:PORT] [--json] [--watch [SECONDS]] [options]
     Discovers the cluster through one node (default: ${DEFAULT_SERVER}) and asks every node for its state. Prints which
-    failures the cluster survives, one line per node, then each problem and what to do about it.
+    failures the cluster survives, one line per node and follower, then each problem and what to do about it.
 
---json          prints JSON instead: {"cluster": …, "nodes": […], "findings": […]}
+--json          prints JSON instead: {"cluster": …, "nodes": […], "followers": […], "findings": […]}
 --watch         refreshes every 2 seconds, or every SECONDS, until Ctrl-C
 
 ${serverHelp}
@@ -111,7 +112,9 @@ function adviceFor(error: unknown, { tls }: Login): string {
 
 function jsonOf({ cluster, nodes }: ClusterFacts, findings: readonly Finding[]): string {
   const shown = nodes.map((node) => ({ ...node, info: Object.fromEntries(node.info) }));
-  return oneLine(JSON.stringify({ cluster: Object.fromEntries(cluster), nodes: shown, findings }));
+  return oneLine(
+    JSON.stringify({ cluster: Object.fromEntries(cluster), nodes: shown, followers: followersOf(nodes), findings }),
+  );
 }
 
 const flags = {

@@ -6,6 +6,7 @@ import { bytesText } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { oneLine } from '../../util/one-line.ts';
 import type { Finding } from './finding.ts';
+import { followerLine, followersOf } from './followers.ts';
 import { linkStateOf } from './following.ts';
 import { linkLine, linksOf } from './links.ts';
 import { asOneNode, machinesIn, sizeText } from './machines.ts';
@@ -43,8 +44,8 @@ const UNKNOWN = '-';
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const rows = machinesIn(facts.nodes).map((shards) => rowOf(shards, facts.nodes));
   const lines = [headline(facts), ...survivalLines(facts), '', ...table([COLUMNS, ...rows])];
-  const links = linksOf(facts).map(linkLine);
-  if (links.length > 0) pushAll(lines, ['', ...links]);
+  const others = [...linksOf(facts).map(linkLine), ...followersOf(facts.nodes).map(followerLine)];
+  if (others.length > 0) pushAll(lines, ['', ...others]);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
   for (const { isProblem, what, remedy } of findings) {
     lines.push('', `${isProblem ? 'PROBLEM' : 'notice '} ${what}`, `        ${remedy}`);
