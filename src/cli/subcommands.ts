@@ -30,7 +30,7 @@ export const subcommands: readonly Subcommand[] = [
   { name: 'import', summary: 'reads an RDB or append-only file of Redis or Valkey', run: transfer },
   { name: 'export', summary: 'writes an RDB file for Redis or Valkey', run: transfer },
   { name: 'compare', summary: 'compares the keys of two running servers', run: transfer },
-  { name: 'cutover', summary: 'completes a migration that began with REPLICAOF', run: transfer },
+  { name: 'cutover', summary: 'moves the writes from Redis to the Kvorum that follows it, or back', run: transfer },
   { name: 'check', summary: 'verifies the data directory of a stopped server', run: tool },
   { name: 'dump', summary: 'prints the contents of such a directory', run: tool },
   { name: 'repair', summary: 'makes a damaged directory usable again', run: tool },

@@ -6,7 +6,7 @@ import { sleep } from '../env/env.ts';
 import { oneLine } from '../util/one-line.ts';
 import type { RowFilter } from './file-import.ts';
 import { indexName } from './index-words.ts';
-import { differenceOf } from './key-difference.ts';
+import { differenceOf, fitsEveryFollower } from './key-difference.ts';
 import type { RemoteDataset } from './remote-dataset.ts';
 import type { RemoteKey } from './remote-keys.ts';
 import { RemoteError } from './remote-server.ts';
@@ -19,6 +19,8 @@ export interface CompareOptions {
   /** Compares so many keys of each database, or undefined for all. */
   readonly sample: number | undefined;
   readonly env: Pick<Env, 'clock' | 'timers'>;
+  /** Whether to count apart what an older Redis or Valkey, or one without modules, cannot hold. */
+  readonly expectsLeftOut?: boolean;
   /** Called for each difference. */
   readonly tell: (what: string) => void;
   /** Called with the number of keys that have been compared so far. */
@@ -30,6 +32,8 @@ export interface Compared {
   keys: number;
   /** Keys, libraries and indexes that differ or are on one side only. */
   different: number;
+  /** With `expectsLeftOut`, those among them that the target may be unable to hold. */
+  leftOut: number;
 }
 
 /** A key that differs may just be written: it is looked at again so often, after such a time. */
@@ -40,13 +44,18 @@ const LOOK_MS = 300;
 export async function compareServers(options: CompareOptions): Promise<Compared> {
   const { source, target, filter } = options;
   const all = new Set([...(await source.databases()), ...(await target.databases())]);
-  const total = { keys: 0, different: 0 };
+  const total = { keys: 0, different: 0, leftOut: 0 };
   for (const database of [...all].sort((a, b) => a - b)) {
     if (filter.databases?.has(database) === false) continue;
     for (const dataset of [source, target]) await dataset.select(database);
     await new DatabaseCompare(options, database, total).run();
   }
-  if (!isFiltered(filter)) total.different += (await compareLibraries(options)) + (await compareIndexes(options));
+  if (!isFiltered(filter)) {
+    total.different += await compareLibraries(options);
+    const indexes = await compareIndexes(options);
+    total.different += indexes;
+    if (options.expectsLeftOut === true) total.leftOut += indexes;
+  }
   for (const dataset of [source, target]) await dataset.checkSlotsUnchanged();
   return total;
 }
@@ -124,10 +133,20 @@ class DatabaseCompare {
       const nowMs = (): number => env.clock.wallMs();
       const [ours, theirs] = await Promise.all([source.read(left, nowMs), target.read(left, nowMs)]);
       reasons = ours.map((each, i) => differenceOf(each, theirs[i] as RemoteKey, nowMs(), target.isReplica));
+      if (this.options.expectsLeftOut === true)
+        reasons = reasons.map((why, i) => this.unlessLeftOut(ours[i] as RemoteKey, why));
       left = left.filter((_, i) => reasons[i] !== '');
       reasons = reasons.filter((reason) => reason !== '');
     }
     this.note(left, reasons);
+  }
+
+  /** Notes a difference that another look would not remove, and returns any other. */
+  private unlessLeftOut(key: RemoteKey, reason: string): string {
+    if (reason === '' || fitsEveryFollower(key)) return reason;
+    this.total.leftOut++;
+    this.note([key.key], [reason]);
+    return '';
   }
 
   /** Keys that only the target has. */

@@ -1,6 +1,7 @@
 /** Decides whether a key is the same at two servers. */
 
 import { dataTypeOfValue } from '../commands/families.ts';
+import { COMMON } from '../rdb/format.ts';
 import { MODULE } from '../rdb/foreign.ts';
 import { digestOfParts } from '../rdb/module-parts.ts';
 import { latin1 } from '../util/bytes.ts';
@@ -11,7 +12,7 @@ import { encodeDocument } from '../json/serialize.ts';
 import { JsonError } from '../json/value.ts';
 import { restoreValue } from '../rdb/payload.ts';
 import { valueText } from '../rdb/value-text.ts';
-import type { EncodedValue, RdbValue } from '../rdb/value.ts';
+import { type EncodedValue, formatOfValue, type RdbValue } from '../rdb/value.ts';
 import type { RemoteKey } from './remote-keys.ts';
 import { areSameVectorSets } from './vector-difference.ts';
 
@@ -20,6 +21,8 @@ const DEADLINE_SLACK_MS = 2_000;
 
 /** The bytes in the header of a HyperLogLog that cache its count. */
 const CACHED_COUNT = { start: 8, end: 16 };
+
+const CORE_KINDS: ReadonlySet<RdbValue['kind']> = new Set(['string', 'list', 'set', 'hash', 'sorted-set', 'stream']);
 
 /** Describes the difference; empty: there is none. `isReplica`: the target gets its data by replication. */
 export function differenceOf(source: RemoteKey, target: RemoteKey, nowMs: number, isReplica: boolean): string {
@@ -60,6 +63,13 @@ function liveValueOf({ payload, expiresAtMs }: RemoteKey, nowMs: number): RdbVal
   const words = value.words.filter((_, i) => !hasExpired(value.deadlines[i >> 1]));
   const deadlines = value.deadlines.filter((deadlineMs) => !hasExpired(deadlineMs));
   return words.length === 0 ? null : { ...value, words, deadlines };
+}
+
+/** Whether Redis 7.0 without modules can hold all of this key. */
+export function fitsEveryFollower({ payload, siblings }: RemoteKey): boolean {
+  const value = payload === null ? undefined : restoreValue(payload);
+  if (value === undefined) return true;
+  return siblings === undefined && CORE_KINDS.has(value.kind) && formatOfValue(value) === COMMON;
 }
 
 /** Whether two values are the same, however their servers have encoded them. */

@@ -1,20 +1,17 @@
 /** `kvorum cutover` loses no acknowledged write, and leaves exactly one side open to writes. */
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { describe, test, type TestContext } from 'node:test';
 import { isSettled } from '../support/cluster-process.ts';
 import { startMachine } from '../support/machine-process.ts';
 import { needs } from '../support/programs.ts';
-import { runProgram } from '../support/redis-process.ts';
-import { KVORUM_MAIN, type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
+import { countUntilRefused, cutover, startCutover } from './cutover-support.ts';
 import {
   ask,
   askAll,
   assignSlots,
-  type At,
   follow,
   infoOf,
   meet,
@@ -23,27 +20,8 @@ import {
   startSource,
 } from './replication-support.ts';
 
-/** The exit code and everything that was printed, except progress. */
-async function cutover(...words: readonly (At | string)[]): Promise<string> {
-  const args = words.map((word) => (typeof word === 'string' ? word : `127.0.0.1:${word.port}`));
-  const { code, stdout, stderr } = await runProgram(process.execPath, [KVORUM_MAIN, 'cutover', ...args], {
-    timeoutMs: 180_000,
-  });
-  return `${stdout}${stderr.replaceAll(/^(?:comparing:|waiting for) .*\n/gm, '')}exit ${code}`;
-}
-
 async function startPair(context: TestContext): Promise<[source: ServerProcess, target: ServerProcess]> {
   return await Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
-}
-
-/** Increments the key until the server refuses. Returns the last value that it acknowledged. */
-async function countUntilRefused(server: At, key: string): Promise<string> {
-  for (let last = 0; ;) {
-    const reply = await ask(server, 'INCR', key);
-    if (typeof reply !== 'number') return String(last);
-    last = reply;
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
@@ -130,16 +108,14 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     // The comparison reads a key that differs several times, so the signal arrives before the program ends.
     await follow(target, source);
     await ask(source, 'EVAL', "redis.set_repl(redis.REPL_NONE) for i = 1, 50000 do redis.call('set', i, 1) end", 0);
-    const child = spawn(process.execPath, [KVORUM_MAIN, 'cutover', `:${source.port}`, `:${target.port}`]);
-    context.after(() => child.kill('SIGKILL'));
-    let output = '';
-    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += String(chunk)));
-    const closed = once(child, 'close');
-    await until('the comparison has begun', () => Promise.resolve(output.includes('database 0:')));
+    const run = startCutover(source, target);
+    await run.untilPrinted('database 0:');
     assert.match(String(await ask(source, 'SET', 'k', 1)), /^NOREPLICAS/);
-    child.kill('SIGINT');
-    assert.deepEqual(await closed, [1, null]);
-    assert.match(output, /interrupted\nThe target was not promoted, and the source takes writes again/);
+    run.interrupt();
+    assert.match(
+      await run.ended,
+      /interrupted\nThe target was not promoted, and the source takes writes again.\nexit 1$/,
+    );
     assert.equal(await ask(source, 'SET', 'k', 1), 'OK');
   });
 

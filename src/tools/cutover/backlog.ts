@@ -1,39 +1,59 @@
-/** Decides from the INFO of both sides whether the target follows the source, and what it still lacks. */
+/** Decides from the INFO of both sides whether a Kvorum follows the source, and what it still lacks. */
 
 import { bytesText } from '../../util/bytes.ts';
-import { formatHostPort } from '../../config/cluster-options.ts';
-import type { Address } from '../address.ts';
 import { linkStateOf, progressOf, sourceOf } from '../status/following.ts';
 import { numberIn } from '../status/node-facts.ts';
 
 export type Info = ReadonlyMap<string, string>;
 
-interface Server {
+export interface Server {
   readonly address: string;
   readonly info: Info;
 }
 
-/** Both sides at one moment. The target has caught up when it has everything that the masters had then. */
-export interface Goal {
+export interface Sides {
+  /** The servers that take the writes of the source. */
   readonly masters: readonly Server[];
   readonly target: Server;
+}
+
+/** Both sides at one moment. The target has caught up when it has everything that the masters had then. */
+export interface Goal extends Sides {
+  /** When the masters had answered, on the monotonic clock. */
+  readonly atMs: number;
   /** For a target that reads the source by SCAN: the number of rounds that it has to reach. */
   readonly rounds: number;
 }
 
-/** Throws if closing these masters would not stop the writes that the target receives. `names`: addresses of the source. */
-export function checkFollows({ masters, target }: Goal, names: readonly Address[]): void {
-  checkLink(target);
-  for (const { address, info } of masters) {
-    if (info.get('role') !== 'slave') continue;
-    throw new Error(`${address} is a replica: specify its master ${sourceOf(info)}, which accepts the writes`);
+/** The addresses by which each side is known. The first is the one that the operator gave. */
+export type Names = Readonly<Record<'source' | 'target', readonly string[]>>;
+
+/** Throws if the source follows a server itself. */
+export function checkTakesWrites({ masters, target }: Sides, names: Names): void {
+  const replica = masters.find(({ info }) => info.get('role') === 'slave');
+  if (replica === undefined) return;
+  const { address, info } = replica;
+  const followsTarget = names.target.includes(sourceOf(info));
+  if (followsTarget && names.source.includes(sourceOf(target.info))) {
+    throw new Error(
+      `${address} and ${target.address} follow each other, so neither accepts writes: ` +
+        'send REPLICAOF NO ONE to the one that has the newest data',
+    );
   }
+  if (followsTarget)
+    throw new Error(`${address} follows ${target.address}: SOURCE is the server that accepts the writes`);
+  throw new Error(`${address} is a replica: specify its master ${sourceOf(info)}, which accepts the writes`);
+}
+
+/** Throws if closing these masters would not stop the writes that the target receives. `names`: addresses of the source. */
+export function checkFollows({ masters, target }: Sides, names: readonly string[]): void {
+  checkLink(target);
   const source = sourceOf(target.info);
-  if (names.some((name) => formatHostPort(name) === source)) return;
+  if (names.includes(source)) return;
   // The target may know the source by another name, or follow one of its replicas.
   const offsets = offsetsOf(target.info);
   if (masters.some(({ info }) => offsets.has(info.get('master_replid') ?? ''))) return;
-  throw new Error(`${target.address} follows ${source}, and not ${names.map(formatHostPort)[0]}`);
+  throw new Error(`${target.address} follows ${source}, and not ${names[0]}`);
 }
 
 /** Describes what the target still lacks, or returns undefined if it has caught up. Throws if waiting cannot help. */

@@ -1,8 +1,8 @@
 /**
- * Ends a migration without losing a write:
+ * Moves the writes from a source to the target that follows it, without losing one. Either side may be Kvorum.
  *
  * ```
- * wait for the target ─► close the source ─► wait for lag 0 ─► compare ─► check the source again ─► REPLICAOF NO ONE
+ * wait for the target ─► close the source ─► wait for lag 0 ─► compare ─► check the source again ─► REPLICAOF NO ONE ─► follow back
  *                        └────────────────── a failure here reopens the source ─────────────────┘
  * ```
  *
@@ -13,15 +13,23 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { compareServers, summaryOf } from '../../migration/compare.ts';
 import { EVERYTHING } from '../../migration/file-import.ts';
-import type { ClusterShard } from '../../migration/follow/source-shards.ts';
+import { mastersOf } from '../../migration/follow/source-shards.ts';
 import { RemoteDataset } from '../../migration/remote-dataset.ts';
 import type { ServerAddress } from '../../migration/remote-server.ts';
 import { NodeError, NodeConnection } from '../backup/node-connection.ts';
+import { leftOutOf } from '../status/followers.ts';
 import { fieldsIn, numberIn } from '../status/node-facts.ts';
-import { backlogOf, checkFollows, type Goal, type Info } from './backlog.ts';
+import { backlogOf, checkFollows, checkTakesWrites, type Goal, type Info, type Server, type Sides } from './backlog.ts';
+import { FollowBack } from './follow-back.ts';
+import { checkIsFollower, followerBacklogOf, followerIn } from './follower-backlog.ts';
+import { checkAllThere, checkClosable, checkPaused, unsettledOf } from './kvorum-writes.ts';
+import { kvorumServersOf, type SourceServer } from './source-servers.ts';
 import { type CloseMethod, WriteGate } from './write-gate.ts';
 
 const POLL_MS = 20;
+
+/** The source is closed once the target needs less time than this to catch up, or after so many tries. */
+const NEARLY = { ms: 500, tries: 10 };
 
 /** Other clients connect too, so the next connection need not get the next shard. */
 const CONNECTIONS_PER_SHARD = 20;
@@ -43,6 +51,10 @@ export interface CutoverRequest {
   readonly compare: 'all' | 'none' | number;
   /** For each wait for the target. */
   readonly timeoutMs: number;
+  /** Whether the source is to follow the promoted target. */
+  readonly followsBack: boolean;
+  /** Whether to promote a follower that cannot hold everything. */
+  readonly acceptsLeftOut: boolean;
   /** The command line that reopens the source, for messages. */
   readonly reopenCommand: string;
 }
@@ -57,28 +69,30 @@ export async function cutOver(request: CutoverRequest, deps: CutoverDeps): Promi
   }
 }
 
-/** Reopens every master of the source. Rejects if one of them may still be closed. */
-export async function reopen(source: ServerAddress, shards: readonly ClusterShard[], deps: CutoverDeps): Promise<void> {
-  const failures: string[] = [];
-  for (const gate of gatesOf(source, shards, deps)) {
-    try {
-      await gate.reopen();
-      deps.print(`${gate.connection.address} is open to writes`);
-    } catch (error) {
-      failures.push(messageOf(error));
-    } finally {
-      gate.connection.close();
-    }
-  }
+/** Reopens every server of the source. Rejects if one of them may still be closed. */
+export async function reopen(source: ServerAddress, deps: CutoverDeps): Promise<void> {
+  const { network } = deps.env;
+  const servers = (await kvorumServersOf(network, source)) ?? (await mastersOf(network, source));
+  const gates = gatesOf(source, servers.length > 0 ? servers : [{ ...source, has: () => true }], deps);
+  const failures = await failuresAt(gates, async (gate) => {
+    await gate.reopen().finally(() => gate.connection.close());
+    deps.print(`${gate.connection.address} is open to writes`);
+  });
   if (failures.length > 0) throw new Error(`not every master was reopened:\n${failures.join('\n')}`);
 }
 
-function gatesOf(source: ServerAddress, shards: readonly ClusterShard[], { env }: CutoverDeps): WriteGate[] {
-  return shards.map((shard) => new WriteGate(new NodeConnection(env, shard, source), shard));
+function gatesOf(source: ServerAddress, servers: readonly SourceServer[], { env }: CutoverDeps): WriteGate[] {
+  return servers.map((server) => new WriteGate(new NodeConnection(env, server, source), server));
 }
 
-async function infoOf(connection: NodeConnection): Promise<Info> {
-  return fieldsIn(String(await connection.read('INFO')));
+/** Works on all gates at once, so that a server that hangs does not hold up the others. */
+async function failuresAt(gates: readonly WriteGate[], work: (gate: WriteGate) => Promise<void>): Promise<string[]> {
+  const results = await Promise.allSettled(gates.map(work));
+  return results.flatMap((result) => (result.status === 'rejected' ? [messageOf(result.reason)] : []));
+}
+
+async function serverAt(connection: NodeConnection, ...sections: readonly string[]): Promise<Server> {
+  return { address: connection.address, info: fieldsIn(String(await connection.read('INFO', ...sections))) };
 }
 
 /** Rejects as soon as the operator interrupts, so that a target that hangs does not keep the source closed. */
@@ -93,14 +107,19 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
 class Cutover {
   private readonly request: CutoverRequest;
   private readonly deps: CutoverDeps;
+  private readonly followBack: FollowBack | undefined;
   private target: NodeConnection;
   private gates: readonly WriteGate[] = [];
+  /** Whether the gates are those of all members of a Kvorum. */
+  private isFromKvorum = false;
+  private isToKvorum = true;
   private hasBegunToClose = false;
 
   constructor(request: CutoverRequest, deps: CutoverDeps) {
     this.request = request;
     this.deps = deps;
     this.target = new NodeConnection(deps.env, request.target, request.target);
+    this.followBack = request.followsBack ? new FollowBack(deps.env, request) : undefined;
   }
 
   async run(): Promise<void> {
@@ -110,10 +129,16 @@ class Cutover {
       throw await this.abandon(error);
     }
     await this.promote();
+    if (this.followBack !== undefined) await this.turnRound(this.followBack);
+    else if (this.hasBegunToClose) {
+      this.deps.print('The source stays closed to writes until it restarts, or until you reopen it with:');
+      this.deps.print(`    ${this.request.reopenCommand}`);
+    }
   }
 
   disconnect(): void {
     this.target.close();
+    this.followBack?.close();
     for (const { connection } of this.gates) connection.close();
   }
 
@@ -121,35 +146,35 @@ class Cutover {
   private async prepare(): Promise<void> {
     const { source, closeWith } = this.request;
     const { print, signal } = this.deps;
-    const shards = await this.findMasters();
-    this.gates = gatesOf(source, shards, this.deps);
-    await this.findFollower();
+    this.isToKvorum = (await serverAt(this.target)).info.has('kvorum_version');
+    const servers = await this.findServers();
+    this.gates = gatesOf(source, servers, this.deps);
+    if (this.isToKvorum) await this.findFollower();
     const before = await this.goal();
-    checkFollows(before, [source, ...shards]);
-    // Most of the backlog is applied while the application can still write.
-    await this.catchUp({ ...before, rounds: 1 });
+    this.checkPair(before, servers);
+    if (this.isFromKvorum) checkClosable(servers, before.masters, closeWith);
+    await this.followBack?.check();
+    await this.nearlyCatchUp();
+    await this.checkLeftOut();
     print(`${this.target.address} follows ${this.gates.map(({ connection }) => connection.address).join(', ')}`);
 
-    if (closeWith !== 'none') {
-      print(`closing the source; if this program is killed, reopen it with: ${this.request.reopenCommand}`);
-      this.hasBegunToClose = true;
-      for (const gate of this.gates) print(`${gate.connection.address} is closed: ${await gate.close(closeWith)}`);
-    }
+    if (closeWith !== 'none') await this.close(this.isFromKvorum ? 'pause' : closeWith);
+    await this.settle();
     await this.catchUp(await this.goal());
     print('the lag is 0');
-    await this.compare();
+    await this.compare(await this.checkLeftOut());
 
-    const mastersOf = (all: readonly ClusterShard[]): string => all.map(formatHostPort).sort().join();
-    if (mastersOf(await this.findMasters()) !== mastersOf(shards))
-      throw new Error('the masters of the source have changed');
+    const textOf = (all: readonly SourceServer[]): string => all.map(formatHostPort).sort().join();
+    if (textOf(await this.findServers()) !== textOf(servers)) throw new Error('the masters of the source have changed');
     const after = await this.goal();
     for (const [i, { address, info }] of after.masters.entries()) {
       if (info.get('run_id') !== before.masters[i]?.info.get('run_id')) throw new Error(`${address} has restarted`);
     }
-    checkFollows(after, [source, ...shards]);
+    this.checkPair(after, servers);
     for (const gate of this.gates) await gate.checkClosed();
-    // Keys that expire are deleted on a closed source too.
-    await this.catchUp({ ...after, rounds: 1 });
+    await this.settle();
+    // Keys that expire are deleted on a closed Redis too, and the target may have restarted.
+    await this.catchUp({ ...(await this.goal()), rounds: 1 });
     signal.throwIfAborted();
   }
 
@@ -168,42 +193,118 @@ class Cutover {
     }
   }
 
-  private async findMasters(): Promise<ClusterShard[]> {
-    const dataset = await RemoteDataset.open(this.deps.env.network, this.request.source);
-    dataset.close();
-    if (dataset.isKvorum && this.request.closeWith !== 'none') {
-      throw new Error(
-        'the source is a Kvorum, which this tool cannot close: stop all writers, and give --close-with none',
-      );
+  private async findServers(): Promise<SourceServer[]> {
+    const { source, closeWith } = this.request;
+    const { network } = this.deps.env;
+    // A Kvorum reads another one through a single node, so the members matter only if they are to be closed.
+    const members = this.isToKvorum && closeWith === 'none' ? undefined : await kvorumServersOf(network, source);
+    this.isFromKvorum = members !== undefined;
+    if (members !== undefined) {
+      checkAllThere(members);
+      return members;
     }
+    const dataset = await RemoteDataset.open(network, source);
+    dataset.close();
+    if (dataset.isKvorum && closeWith !== 'none') throw new Error('the source has not named its members: try again');
     return dataset.shards;
+  }
+
+  private checkPair(sides: Sides, servers: readonly SourceServer[]): void {
+    const machines = servers.flatMap(({ member }) => member?.machine?.address ?? []);
+    const source = [...[this.request.source, ...servers].map(formatHostPort), ...machines];
+    checkTakesWrites(sides, { source, target: [this.target.address] });
+    if (this.isFromKvorum && !this.isToKvorum) checkIsFollower(sides, source);
+    else checkFollows(sides, source);
+  }
+
+  /** The INFO of each server of the source. A shard of Kvorum describes only itself. */
+  private masters(section = 'default'): Promise<Server[]> {
+    const sections = this.isFromKvorum ? [section, 'shard'] : [];
+    const asked = Promise.all(this.gates.map(({ connection }) => serverAt(connection, ...sections)));
+    return unlessAborted(asked, this.deps.signal);
+  }
+
+  private async targetInfo(): Promise<Info> {
+    return (await unlessAborted(serverAt(this.target), this.deps.signal)).info;
   }
 
   /** What the target needs in order to have every write that the source has taken until now. */
   private async goal(): Promise<Goal> {
-    const masters = await Promise.all(
-      this.gates.map(async ({ connection }) => ({ address: connection.address, info: await infoOf(connection) })),
-    );
-    const target = { address: this.target.address, info: await infoOf(this.target) };
+    const masters = await this.masters();
+    const atMs = monotonicMs(this.deps.env.clock);
+    const target = { address: this.target.address, info: await this.targetInfo() };
     // The round that is in progress may have passed a key before its last write.
-    return { masters, target, rounds: numberIn(target.info, 'rounds') + 2 };
+    return { masters, target, atMs, rounds: numberIn(target.info, 'rounds') + 2 };
   }
 
-  private async catchUp(goal: Goal): Promise<void> {
+  /** Most of the backlog is applied while the application can still write. */
+  private async nearlyCatchUp(): Promise<void> {
+    for (let tries = 0; tries < NEARLY.tries; tries++) {
+      await this.settle();
+      const goal = await this.goal();
+      await this.catchUp({ ...goal, rounds: 1 });
+      if (monotonicMs(this.deps.env.clock) - goal.atMs < NEARLY.ms) return;
+    }
+  }
+
+  private async close(method: Exclude<CloseMethod, 'none'>): Promise<void> {
+    const { print, signal } = this.deps;
+    signal.throwIfAborted();
+    print(`closing the source; if this program is killed, reopen it with: ${this.request.reopenCommand}`);
+    this.hasBegunToClose = true;
+    for (const gate of this.gates) print(`${gate.connection.address} is closed: ${await gate.close(method)}`);
+  }
+
+  /** Waits until a majority of the replicas of Kvorum has every write. Rejects if a closed member was reopened. */
+  private async settle(): Promise<void> {
+    if (!this.isFromKvorum) return;
+    await this.waitFor('the source', 'has not completed its writes', async () => {
+      const members = await this.masters();
+      if (this.hasBegunToClose) checkPaused(members, this.deps.env.clock.wallMs());
+      return unsettledOf(members);
+    });
+  }
+
+  private catchUp(goal: Goal): Promise<void> {
+    const { address } = this.target;
+    return this.waitFor(address, 'has not caught up', async () => {
+      const info = await this.targetInfo();
+      if (this.isToKvorum) return backlogOf(goal, info);
+      const ageMs = monotonicMs(this.deps.env.clock) - goal.atMs;
+      return followerBacklogOf({ masters: await this.masters('replication'), target: { address, info } }, ageMs);
+    });
+  }
+
+  /** `lacking` describes what is still to be done, and returns undefined when nothing is. */
+  private async waitFor(who: string, failure: string, lacking: () => Promise<string | undefined>): Promise<void> {
     const { env, signal, progress } = this.deps;
     const { timeoutMs } = this.request;
     for (const startMs = monotonicMs(env.clock); ; await sleep(env.timers, POLL_MS)) {
       signal.throwIfAborted();
-      const backlog = backlogOf(goal, await unlessAborted(infoOf(this.target), signal));
-      if (backlog === undefined) return;
+      const lack = await lacking();
+      if (lack === undefined) return;
       if (monotonicMs(env.clock) - startMs > timeoutMs) {
-        throw new Error(`${this.target.address} has not caught up within ${timeoutMs / 1000} s: ${backlog}`);
+        throw new Error(`${who} ${failure} within ${timeoutMs / 1000} s: ${lack}`);
       }
-      progress(`waiting for ${this.target.address}: ${backlog}`);
+      progress(`waiting for ${who}: ${lack}`);
     }
   }
 
-  private async compare(): Promise<void> {
+  /** Returns the number of keys and indexes that the target cannot hold. Rejects unless the operator accepts them. */
+  private async checkLeftOut(): Promise<number> {
+    if (this.isToKvorum) return 0;
+    const { address } = this.target;
+    const follower = followerIn(await this.goal());
+    if (follower === undefined) throw new Error(`${address} has lost its link to the source`);
+    if (follower.leftOut === 0) return 0;
+    const lack = `${address} ${leftOutOf(follower)}`;
+    if (!this.request.acceptsLeftOut) throw new Error(`${lack}\nGive --accept-left-out to promote it without them.`);
+    if (this.hasBegunToClose) this.deps.print(lack);
+    return follower.leftOut;
+  }
+
+  /** Up to `leftOut` keys and indexes may differ, if they are of a kind that not every follower can hold. */
+  private async compare(leftOut: number): Promise<void> {
     const { compare } = this.request;
     const { env, print, progress, signal } = this.deps;
     if (compare === 'none') return;
@@ -218,9 +319,11 @@ class Cutover {
       const [source, target] = opened as [RemoteDataset, RemoteDataset];
       const asked = { filter: EVERYTHING, sample: compare === 'all' ? undefined : compare };
       const advance = (keys: number): void => progress(`comparing: ${keys.toLocaleString('en')} keys`);
-      const compared = await compareServers({ ...asked, source, target, env, tell: print, advance });
+      const expectsLeftOut = leftOut > 0;
+      const compared = await compareServers({ ...asked, source, target, env, expectsLeftOut, tell: print, advance });
       print(summaryOf(compared, asked));
-      if (compared.different > 0) throw new Error('the target differs from the source');
+      if (compared.different > Math.min(compared.leftOut, leftOut))
+        throw new Error('the target differs from the source');
     } finally {
       signal.removeEventListener('abort', close);
       close();
@@ -233,29 +336,55 @@ class Cutover {
       await this.target.callDisk('REPLICAOF', 'NO', 'ONE');
     } catch (error) {
       const wasRefused = error instanceof NodeError && error.isAnswer;
-      const info = wasRefused ? await infoOf(this.target).catch(() => undefined) : undefined;
-      if (info?.get('role') === 'slave') throw await this.abandon(error);
+      const target = wasRefused ? await serverAt(this.target).catch(() => undefined) : undefined;
+      if (target?.info.get('role') === 'slave') throw await this.abandon(error);
       throw new Error(
         `${messageOf(error)}\nIt is not known whether ${address} was promoted, so the source was not reopened. ` +
           `If ROLE there says master, the cut-over is complete. If it says slave, run this command again.`,
         { cause: error },
       );
     }
+    if (!this.isToKvorum) await this.reopenTarget();
     this.deps.print(`${address} is promoted and accepts writes: point your applications at it now`);
-    if (!this.hasBegunToClose) return;
-    this.deps.print('The source stays closed to writes until it restarts, or until you reopen it with:');
-    this.deps.print(`    ${this.request.reopenCommand}`);
+  }
+
+  /** An earlier cut-over may have closed this Redis, which did not matter while it was a replica. */
+  private async reopenTarget(): Promise<void> {
+    const gate = new WriteGate(this.target, { ...this.request.target, has: () => true });
+    await gate.restoreSetting().catch((error: unknown) => {
+      const state = `${this.target.address} is promoted, and the source stays closed`;
+      throw new Error(`${messageOf(error)}\n${state}. Check min-replicas-to-write at the target.`, { cause: error });
+    });
+  }
+
+  /** Requires that the target is promoted, so no failure here may let the source take a write. */
+  private async turnRound(followBack: FollowBack): Promise<void> {
+    const source = formatHostPort(this.request.source);
+    const { address } = this.target;
+    let state = this.hasBegunToClose ? 'stays closed, and may not follow it' : 'may not follow it';
+    try {
+      await followBack.begin();
+      state = 'refuses writes, but has no copy of it yet';
+      const failures = await failuresAt(this.gates, (gate) => gate.reopen());
+      if (failures.length > 0) throw new Error(`${failures.join('; ')}\nRun ${this.request.reopenCommand}`);
+      await followBack.untilAccepted(this.deps.signal);
+    } catch (error) {
+      const outcome = `The cut-over is complete, and ${address} takes the writes. The source ${state}.`;
+      throw new Error(`${messageOf(error)}\n${outcome}`, { cause: error });
+    }
+    this.deps.print(`${source} now follows ${address} and refuses writes; kvorum status shows its copy and its lag`);
   }
 
   /** Reopens what this run has closed, and returns the error to report. Requires that the target was not promoted. */
   private async abandon(cause: unknown): Promise<Error> {
     const reason = this.deps.signal.aborted ? 'interrupted' : messageOf(cause);
     if (!this.hasBegunToClose) return new Error(`${reason}\nNothing was changed.`, { cause });
-    const closed: string[] = [];
-    for (const gate of this.gates) {
-      if (gate.wasClosed) closed.push(`${gate.connection.address} was closed by an earlier run`);
-      await gate.undo().catch((error: unknown) => closed.push(messageOf(error)));
-    }
+    const closed = [
+      ...this.gates.flatMap(({ wasClosed, connection }) =>
+        wasClosed ? [`${connection.address} was closed by an earlier run`] : [],
+      ),
+      ...(await failuresAt(this.gates, (gate) => gate.undo())),
+    ];
     const state =
       closed.length === 0
         ? 'the source takes writes again.'

@@ -2,7 +2,6 @@
 
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Disk } from '../../env/env.ts';
-import { mastersOf } from '../../migration/follow/source-shards.ts';
 import {
   LineMistake,
   parseLine,
@@ -19,18 +18,22 @@ import { CLOSE_METHODS } from './write-gate.ts';
 const DEFAULT_TIMEOUT_SECONDS = 300;
 
 const cutoverHelp = `kvorum cutover SOURCE [--server] TARGET [options]
-    Completes a migration that began with REPLICAOF. SOURCE is the HOST:PORT of the Redis or Valkey that takes the writes, or of
-    any node of a Redis Cluster. TARGET is the node of Kvorum that follows it. The command closes the source to writes,
+    Moves the writes from SOURCE to TARGET, which follows it after REPLICAOF. The command closes the source to writes,
     waits until the target has applied all of them, compares both, and promotes the target. The source then stays
     closed, however long it takes to give the applications the new address.
     If a step fails or you press Ctrl-C, the source is reopened and the target keeps following it.
+    To Kvorum: SOURCE is the HOST:PORT of a Redis or Valkey, or of any node of a Redis Cluster, and TARGET is the node of
+    Kvorum that follows it. Back: SOURCE is any node of Kvorum, and TARGET is the Redis or Valkey that follows it.
 kvorum cutover --reopen [--server] SOURCE [options]
-    Lets the source take writes again. It does not have what was written to Kvorum in the meantime.
+    Lets the source take writes again. It does not have what was written to the target in the meantime.
 
+--follow-back         makes the source follow the promoted target, so that you can switch back; the source must reach
+                      the target at TARGET, and its data is replaced by a new copy
+--accept-left-out     promotes a Redis or Valkey although it cannot hold some keys or indexes of Kvorum
 --sample N            compares only N keys of each database, which shortens the time without writes
 --no-compare          compares nothing
 --timeout SECONDS     how long the target may take to catch up; default: ${DEFAULT_TIMEOUT_SECONDS}
---close-with METHOD   min-replicas: raises min-replicas-to-write, so that writes fail with NOREPLICAS
+--close-with METHOD   min-replicas: raises min-replicas-to-write, so that writes fail with NOREPLICAS; not for Kvorum
                       pause: CLIENT PAUSE WRITE without a time limit, so that writes wait
                       auto: the first of the two that the source allows (default)
                       none: you have stopped all writers yourself
@@ -39,13 +42,15 @@ ${serverHelp}
 
 ${sourceHelp}
 
-Exit codes: 0 done, 1 failed (the message says whether the source takes writes), 2 wrong command line.`;
+Exit codes: 0 done, 1 failed (the message says which side takes writes), 2 wrong command line.`;
 
 const flags = {
   ...serverFlags,
   ...sourceFlags,
   help: { type: 'boolean', short: 'h' },
   reopen: { type: 'boolean' },
+  'follow-back': { type: 'boolean' },
+  'accept-left-out': { type: 'boolean' },
   sample: { type: 'string' },
   'no-compare': { type: 'boolean' },
   timeout: { type: 'string' },
@@ -70,9 +75,7 @@ export async function runCutover(args: readonly string[], deps: CutoverLineDeps)
   if (values.reopen === true) {
     const from = serverNamed(values, 'SOURCE', positionals[0]);
     if (from === undefined || positionals.length > 1) throw new LineMistake('specify one server: --reopen SOURCE');
-    const source = serverAt(from, ofSource, deps);
-    const masters = await mastersOf(deps.env.network, source);
-    await reopen(source, masters.length > 0 ? masters : [{ ...source, has: () => true }], deps);
+    await reopen(serverAt(from, ofSource, deps), deps);
     return;
   }
   const [from, to] = sourceAndTarget(values, positionals);
@@ -87,5 +90,9 @@ export async function runCutover(args: readonly string[], deps: CutoverLineDeps)
     (source.user === '' ? '' : ` --user ${source.user}`) + (source.password === '' ? '' : ' --pass PASSWORD');
   const reopenCommand = `kvorum cutover --reopen ${formatHostPort(source)}${login}${tlsOptionsText(ofSource)}`;
   const compare = isCompared ? (sample ?? 'all') : 'none';
-  await cutOver({ source, target: serverAt(to, values, deps), closeWith, compare, timeoutMs, reopenCommand }, deps);
+  const choices = { followsBack: values['follow-back'] === true, acceptsLeftOut: values['accept-left-out'] === true };
+  await cutOver(
+    { source, target: serverAt(to, values, deps), closeWith, compare, timeoutMs, reopenCommand, ...choices },
+    deps,
+  );
 }

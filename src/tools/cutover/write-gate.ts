@@ -1,6 +1,6 @@
 /**
- * Closes one master of Redis or Valkey to writes, and reopens it. The state is kept in the server alone, so any later run
- * of the tool can reopen it.
+ * Closes one master of Redis or Valkey, or one member of Kvorum, to writes, and reopens it. The state is kept in the server
+ * alone, so any later run of the tool can reopen it.
  */
 
 import keySlot from 'cluster-key-slot';
@@ -10,7 +10,8 @@ import { NodeError, type NodeConnection } from '../backup/node-connection.ts';
 
 /**
  * `min-replicas` makes every write fail at once. `pause` makes writes wait, so they run if the server is reopened while
- * their clients are still connected; that is why `auto` uses it only where CONFIG is not allowed.
+ * their clients are still connected; that is why `auto` uses it only where CONFIG is not allowed, and for Kvorum, which
+ * ignores that setting.
  */
 export const CLOSE_METHODS = ['auto', 'min-replicas', 'pause', 'none'] as const;
 export type CloseMethod = (typeof CLOSE_METHODS)[number];
@@ -64,7 +65,7 @@ export class WriteGate {
     throw new Error(`${this.connection.address} cannot be closed to writes (${reasons.join('; ')}): ${advice}`);
   }
 
-  /** Rejects if the server has been reopened. A pause cannot be seen, but only CLIENT UNPAUSE or a restart ends it. */
+  /** Rejects if the server has been reopened. Redis does not show a pause, but only CLIENT UNPAUSE or a restart ends it. */
   async checkClosed(): Promise<void> {
     if (this.sent !== 'min-replicas' && !this.wasClosed) return;
     const setting = await this.setting();
@@ -123,7 +124,7 @@ export class WriteGate {
   }
 
   /** Returns false if the server was not closed by min-replicas-to-write. */
-  private async restoreSetting(): Promise<boolean> {
+  async restoreSetting(): Promise<boolean> {
     const setting = await this.setting();
     if (setting === undefined || setting.value < CLOSED_REPLICAS) return false;
     await this.connection.read('CONFIG', 'SET', setting.name, String(setting.value - CLOSED_REPLICAS));

@@ -1,0 +1,75 @@
+/** `kvorum cutover` changes nothing if it could not hold all writes, or if the source could not follow afterwards. */
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { needs } from '../support/programs.ts';
+import { startKvorum } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
+import { cutover, keepCounting, kvorumTool, ownedCluster } from './cutover-support.ts';
+import { ask, assignSlots, follow, infoOf, meet, owned, startClusterNode, startSource } from './replication-support.ts';
+
+function assertRefused(output: string, reason: RegExp): void {
+  assert.match(output, reason);
+  assert.match(output, /\nNothing was changed.\nexit 1$/);
+}
+
+describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
+  test('a Redis Cluster, and a Redis that may not be reconfigured, cannot follow back', async (context) => {
+    const [master, redis, kvorum] = await Promise.all([
+      owned(context, startClusterNode()),
+      owned(context, startSource()),
+      owned(context, startKvorum()),
+    ]);
+    await assignSlots([master]);
+    await meet([master]);
+    await follow(kvorum, master);
+    assertRefused(await cutover(master, kvorum, '--follow-back'), /cannot follow the target: a Redis Cluster/);
+    assert.equal(await ask(master, 'SET', 'k', 1), 'OK');
+
+    await follow(kvorum, redis);
+    await ask(redis, 'ACL', 'SETUSER', 'default', '-replicaof');
+    assertRefused(await cutover(redis, kvorum, '--follow-back'), /cannot follow the target: .*NOPERM.*replicaof/);
+    await ask(redis, 'CONFIG', 'SET', 'masterauth', 'old');
+    await ask(redis, 'ACL', 'SETUSER', 'default', '+replicaof', '-config|set');
+    assertRefused(await cutover(redis, kvorum, '--follow-back'), /cannot follow the target: .*NOPERM.*config/);
+    assert.equal(await ask(redis, 'SET', 'k', 1), 'OK');
+  });
+
+  test('the wrong order and a cycle are named', async (context) => {
+    const [redis, kvorum] = await Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
+    assertRefused(await cutover(kvorum, redis), /follows no server/);
+    await follow(kvorum, redis);
+    assertRefused(await cutover(kvorum, redis), /SOURCE is the server that accepts the writes/);
+    assert.equal(await ask(redis, 'REPLICAOF', '127.0.0.1', kvorum.port), 'OK');
+    assertRefused(await cutover(kvorum, redis), /follow each other/);
+    assertRefused(await cutover(redis, kvorum), /follow each other/);
+  });
+
+  test('a linked centre is not closed', async (context) => {
+    const centre = (name: string): ReturnType<typeof owned> =>
+      owned(context, startKvorum({ flags: ['--data-centre', name, '--link-secret', 'for-centres'] }));
+    const [east, west, redis] = await Promise.all([centre('east'), centre('west'), owned(context, startSource())]);
+    await ask(east, 'KV.LINK', 'ADD', 'west', west.address);
+    await until('the centres are linked', async () => (await infoOf(east, 'links'))['linked_centres'] === '1');
+    await ask(redis, 'REPLICAOF', '127.0.0.1', east.port);
+    assertRefused(await cutover(east, redis), /linked with other centres/);
+  });
+
+  test('all members of Kvorum are closed and reopened, and none may be down', async (context) => {
+    const [cluster, target] = await Promise.all([ownedCluster(context, { nodes: 3 }), owned(context, startKvorum())]);
+    const source = cluster.node(0);
+    await follow(target, source);
+    assertRefused(await cutover(source, target, '--close-with', 'min-replicas'), /Kvorum ignores min-replicas/);
+    const counting = await keepCounting(cluster.nodes, 'n');
+    assert.match(await cutover(source, target), /1 keys compared, 0 differ\n[^]*exit 0$/);
+    assert.equal(await ask(target, 'GET', 'n'), await counting.stop());
+    assert.match(await kvorumTool('status', source), /PROBLEM writes wait at \S+, \S+, \S+ because[^]*exit 1$/);
+    assert.match(await cutover('--reopen', cluster.node(1)), /^(?:\S+ is open to writes\n){3}exit 0$/);
+    for (const node of cluster.nodes) assert.equal(await ask(node, 'SET', 'k', 1), 'OK');
+
+    await follow(target, source);
+    await cluster.node(2).kill();
+    await until('the member is missed', async () => /dead|suspect/.test(String(await ask(source, 'KV.MEMBERS'))));
+    assertRefused(await cutover(source, target), /the member \S+ is down/);
+  });
+});
