@@ -300,6 +300,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     runs: ['--keys 20000 --rate 500'],
     needs: ['redis-server'],
   }),
+  'round-trip': program({
+    about: 'Sidekiq and BullMQ move from redis-server to a cluster, and back',
+    path: 'test/migration/round-trip-main',
+    lane: 'alone',
+    runs: ['--keys 20000'],
+    needs: ['redis-server', 'sidekiq'],
+  }),
   follow: program({
     about: 'Kvorum follows redis-server under random commands and faults',
     path: 'test/migration/differential/main',
