@@ -36,7 +36,7 @@ export class FollowBack {
     this.connection = new NodeConnection(env, source, source);
   }
 
-  /** Rejects if the source could not follow the target. Changes nothing. Requires: the source follows no server. */
+  /** Rejects if the source could not follow the target. Changes nothing. */
   async check(): Promise<void> {
     try {
       const info = await this.info();
@@ -47,6 +47,7 @@ export class FollowBack {
         );
       }
       await (this.isKvorum ? this.checkKvorum(info) : this.checkRedis(info));
+      if (info.get('role') !== 'master' || info.has('following_node')) throw new Error('it follows another server');
       // At a master this only shows whether the command is allowed.
       await this.connection.read('REPLICAOF', 'NO', 'ONE');
     } catch (error) {
