@@ -1,11 +1,11 @@
-/** `kvorum cutover` changes nothing if it could not hold all writes, or if the source could not follow afterwards. */
+/** What `kvorum cutover` does if it cannot hold all writes, or if the source cannot follow afterwards. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { needs } from '../support/programs.ts';
 import { startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
-import { cutover, keepCounting, kvorumTool, ownedCluster } from './cutover-support.ts';
+import { cutover, keepCounting, kvorumTool, ownedCluster, startCutover } from './cutover-support.ts';
 import { ask, assignSlots, follow, infoOf, meet, owned, startClusterNode, startSource } from './replication-support.ts';
 
 function assertRefused(output: string, reason: RegExp): void {
@@ -33,6 +33,30 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     await ask(redis, 'ACL', 'SETUSER', 'default', '+replicaof', '-config|set');
     assertRefused(await cutover(redis, kvorum, '--follow-back'), /cannot follow the target: .*NOPERM.*config/);
     assert.equal(await ask(redis, 'SET', 'k', 1), 'OK');
+  });
+
+  test('a source that is not accepted as a follower keeps its data, and takes no writes', async (context) => {
+    const [redis, kvorum] = await Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
+    await ask(redis, 'SET', 'k', 1);
+    await follow(kvorum, redis);
+    await ask(kvorum, 'ACL', 'SETUSER', 'default', '-psync', '-sync');
+    const output = await cutover(redis, kvorum, '--follow-back');
+    assert.match(output, /has not begun to copy.*\nThe cut-over is complete.* refuses writes.*\nexit 1$/);
+    assert.equal(await ask(kvorum, 'INCR', 'k'), 2);
+    assert.match(String(await ask(redis, 'INCR', 'k')), /^READONLY/);
+    assert.equal(await ask(redis, 'GET', 'k'), '1');
+  });
+
+  test('the follower is not promoted if Kvorum was reopened meanwhile', async (context) => {
+    const [redis, kvorum] = await Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
+    // Comparing so many keys leaves time to reopen the source.
+    await ask(kvorum, 'MSET', ...Array.from({ length: 40_000 }, (_, i) => i));
+    await follow(redis, kvorum);
+    const run = startCutover(kvorum, redis);
+    await run.untilPrinted('the lag is 0');
+    await ask(kvorum, 'CLIENT', 'UNPAUSE');
+    assert.match(await run.ended, /was reopened to writes during the cut-over\nThe target was not promoted/);
+    assert.equal((await infoOf(redis))['role'], 'slave');
   });
 
   test('the wrong order and a cycle are named', async (context) => {

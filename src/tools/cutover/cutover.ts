@@ -367,7 +367,7 @@ class Cutover {
       state = 'refuses writes, but has no copy of it yet';
       const failures = await failuresAt(this.gates, (gate) => gate.reopen());
       if (failures.length > 0) throw new Error(`${failures.join('; ')}\nRun ${this.request.reopenCommand}`);
-      await followBack.untilAccepted(this.deps.signal);
+      await followBack.untilAccepted(this.target, this.deps.signal);
     } catch (error) {
       const outcome = `The cut-over is complete, and ${address} takes the writes. The source ${state}.`;
       throw new Error(`${messageOf(error)}\n${outcome}`, { cause: error });

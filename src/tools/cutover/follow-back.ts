@@ -62,13 +62,15 @@ export class FollowBack {
   }
 
   /** Resolves when the copy has begun. Requires: the source is no longer paused. */
-  async untilAccepted(signal: AbortSignal): Promise<void> {
+  async untilAccepted(target: NodeConnection, signal: AbortSignal): Promise<void> {
     // Kvorum has tried the target before it replied to REPLICAOF.
     if (this.isKvorum) return;
     const { clock, timers } = this.env;
     for (const startMs = monotonicMs(clock); !signal.aborted; await sleep(timers, POLL_MS)) {
       const info = await this.info();
-      if (info.get('master_sync_in_progress') === '1' || info.get('master_link_status') === 'up') return;
+      const isLinked = info.get('master_sync_in_progress') === '1' || info.get('master_link_status') === 'up';
+      // A Redis whose PSYNC was refused tries SYNC, and meanwhile reports a copy too.
+      if (isLinked && numberIn(fieldsIn(await target.call('INFO', 'replication')), 'connected_slaves') > 0) return;
       if (monotonicMs(clock) - startMs > ACCEPT_MS) break;
     }
     throw new Error(

@@ -64,7 +64,7 @@ export function ofFollowers(nodes: readonly NodeFacts[]): Finding[] {
       found.push(
         problem(
           `the follower ${address} ${leftOutOf(follower)}`,
-          `going back to it would lose them; kvorum compare ${node} ${address} lists them, and a newer server may hold them`,
+          `going back to it would lose them; kvorum compare ${node} ${address} lists them all`,
         ),
       );
     }
