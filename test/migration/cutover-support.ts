@@ -1,5 +1,6 @@
 /** What the tests of `kvorum cutover` share. */
 
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { TestContext } from 'node:test';
@@ -50,6 +51,11 @@ export function startCutover(...words: readonly (At | string)[]): ToolRun {
 
 export function cutover(...words: readonly (At | string)[]): Promise<string> {
   return startCutover(...words).ended;
+}
+
+export function assertRefused(output: string, reason: RegExp): void {
+  assert.match(output, reason);
+  assert.match(output, /\nNothing was changed.\nexit 1$/);
 }
 
 /** The line of INFO about the node's first follower; empty if it has none. */
