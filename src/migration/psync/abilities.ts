@@ -18,6 +18,7 @@ export const wireAbilities = wire.struct({
   version: wire.checked(wire.u8, 'format', (version) => formatOf(version) !== undefined),
   /** The types beyond those of Redis 7 that it has. */
   types: wire.list(wire.u8),
+  databases: wire.u32,
 });
 export type Abilities = ReturnType<typeof wireAbilities.decode>;
 
@@ -41,14 +42,25 @@ export const TELLING_COMMANDS = [...Object.keys(TYPES_BY_COMMAND), ...Object.key
 
 const OPTIONAL_TYPES: ReadonlySet<RowType> = new Set(Object.values(TYPES_BY_COMMAND).flat());
 
-/** `commands` are those of `TELLING_COMMANDS` that the follower is known to have. */
-export function abilitiesOf({ version, capabilities }: Greeting, commands: ReadonlySet<string>): Abilities {
+/** What a follower has told when it was asked. `commands` are those of `TELLING_COMMANDS` that it has. */
+export interface Findings {
+  readonly commands: ReadonlySet<string>;
+  readonly databases?: number | undefined;
+}
+
+/** A follower ignores a SELECT that it cannot obey, and would put the keys into the wrong database. */
+const USUAL_DATABASES = 16;
+
+export function abilitiesOf(
+  { version, capabilities }: Greeting,
+  { commands, databases = USUAL_DATABASES }: Findings,
+): Abilities {
   const types = Object.entries(TYPES_BY_COMMAND).flatMap(([command, each]) => (commands.has(command) ? each : []));
   // Only Valkey tells its version.
-  if (version !== undefined) return { version: formatFor('valkey', version).version, types };
+  if (version !== undefined) return { version: formatFor('valkey', version).version, types, databases };
   const shown = Object.entries(FORMATS_BY_COMMAND).find(([command]) => commands.has(command))?.[1];
   const isRedis8 = capabilities.has('rdb-channel-repl');
-  return { version: (shown ?? (isRedis8 ? REDIS_FIELD_DEADLINES : COMMON)).version, types };
+  return { version: (shown ?? (isRedis8 ? REDIS_FIELD_DEADLINES : COMMON)).version, types, databases };
 }
 
 export function formatIn({ version }: Abilities): Format {

@@ -9,6 +9,7 @@ import type { LogPlace, LogReader, LogStep } from '../../features/change-feed/lo
 import { maxOf, minOf } from '../../util/arrays.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import type { JobContext } from '../../util/jobs.ts';
+import type { Abilities } from './abilities.ts';
 import { type ChangedKey, ChangedKeys } from './changed-keys.ts';
 import { Completeness } from './completeness.ts';
 import type { Flushes } from './flushes.ts';
@@ -37,6 +38,7 @@ export interface ChangeStreamDeps {
   readonly flushes: Flushes;
   readonly keys: FollowerKeys;
   readonly output: Output;
+  readonly abilities: Abilities;
 }
 
 export interface Round {
@@ -135,14 +137,13 @@ export class ChangeStream {
    * the databases anew, in one transaction.
    */
   private async replace(databases: readonly number[]): Promise<void> {
-    const { server, reads, keys, output } = this.deps;
-    // A follower may have fewer databases, which does no harm while the others stay empty.
+    const { server, reads, keys, output, abilities } = this.deps;
     const isAll = databases.length === server.config.get('databases');
     output.add(['MULTI']);
     if (isAll) output.add(['FLUSHALL']);
     for (const database of databases) {
       keys.forgetDatabase(database);
-      if (!isAll) {
+      if (!isAll && database < abilities.databases) {
         output.select(database);
         output.add(['FLUSHDB']);
       }
@@ -183,10 +184,11 @@ export class ChangeStream {
   }
 
   private add(wanted: WantedKey, image: KeyImage): undefined {
-    const { keys, output } = this.deps;
+    const { keys, output, abilities } = this.deps;
     const { form, body, expiresAtMs } = image;
     const key = bytesOf(wanted.key);
     keys.note(wanted, image);
+    if (wanted.database >= abilities.databases) return;
     output.select(wanted.database);
     if (form === imageForm.COMMANDS) output.addEncoded(body);
     else if (form === imageForm.STRING)

@@ -118,13 +118,13 @@ export class Followers implements FollowerControl {
     if (isKvorum && greeting.version !== undefined) throw new CommandError(IS_KVORUM);
     if ('commands' in probed && !isKvorum) {
       if (!probed.commands.has(OF_REDIS_7)) throw new CommandError(IS_OLD);
-      return abilitiesOf(greeting, probed.commands);
+      return abilitiesOf(greeting, probed);
     }
     env.log.warn('could not ask a follower which types it has, so it gets only those of Redis 7', {
       follower: formatHostPort(address),
       reason: 'failure' in probed ? probed.failure : 'the server at its address is Kvorum',
     });
-    return abilitiesOf(greeting, new Set());
+    return abilitiesOf(greeting, { commands: new Set() });
   }
 
   /** Returns undefined if the follower is behind the checkpoint, or may have writes that this server has lost. */

@@ -1,17 +1,18 @@
 /**
  * Finds out which commands a follower has, since its handshake does not name its modules, and a value of an unknown type
  * would make it exit. This node connects to the follower's own port, as Sentinel does, and sends each command without
- * arguments. A server rejects that in one of two ways, even before a login, so no password is needed and nothing runs.
+ * arguments. A server rejects that in one of two ways, even before a login, so no password is needed.
  */
 
 import type { HostPort } from '../../config/cluster-options.ts';
 import { type Env, messageOf, type TlsIdentity } from '../../env/env.ts';
+import type { Findings } from './abilities.ts';
 import { wordsOf } from '../command-stream.ts';
 import { RemoteError, type RemoteReply, RemoteServer } from '../remote-server.ts';
 
 const PROBE_MS = 2_000;
 
-export type Probed = { readonly commands: ReadonlySet<string> } | { readonly failure: string };
+export type Probed = Findings | { readonly failure: string };
 
 /** Returns those of the commands that the follower has. They must all need arguments. */
 export async function probe(
@@ -24,7 +25,8 @@ export async function probe(
     const timer = timers.after(PROBE_MS, () => server.close());
     try {
       const replies: RemoteReply[] = [];
-      for (const name of ['ROLE', ...commands]) await server.ask(wordsOf([name]), (reply) => replies.push(reply));
+      for (const words of [['ROLE'], ['CONFIG', 'GET', 'databases'], ...commands.map((name) => [name])])
+        await server.ask(wordsOf(words), (reply) => replies.push(reply));
       await server.drain();
       return verdictOf(replies, commands);
     } finally {
@@ -36,11 +38,15 @@ export async function probe(
   }
 }
 
-function verdictOf([role, ...replies]: readonly RemoteReply[], commands: readonly string[]): Probed {
+function verdictOf([role, setting, ...replies]: readonly RemoteReply[], commands: readonly string[]): Probed {
   // Behind a proxy or a port mapping, another server may have the address.
   if (Array.isArray(role) && String(role[0]) !== 'slave') return { failure: 'the server at its address is no replica' };
   const errors = replies.map((reply) => (reply instanceof RemoteError ? reply.message : ''));
   const odd = errors.find((error) => !/^ERR (?:unknown command|wrong number of arguments)/.test(error));
   if (odd !== undefined) return { failure: `it replied: ${odd}` };
-  return { commands: new Set(commands.filter((_, i) => errors[i]?.startsWith('ERR wrong') === true)) };
+  const databases = Array.isArray(setting) ? String(setting[1]) : '';
+  return {
+    commands: new Set(commands.filter((_, i) => errors[i]?.startsWith('ERR wrong') === true)),
+    databases: /^[1-9]\d{0,8}$/.test(databases) ? Number(databases) : undefined,
+  };
 }

@@ -207,7 +207,9 @@ export class Session {
 
   private async stream(place: LogPlace): Promise<never> {
     const { job, logs, reads, flushes, keys, output } = this;
-    const stream = new ChangeStream({ server: this.deps.feed.server, job, logs, reads, flushes, keys, output }, place);
+    const { server } = this.deps.feed;
+    const { abilities } = this.start;
+    const stream = new ChangeStream({ server, job, logs, reads, flushes, keys, output, abilities }, place);
     // The follower need not acknowledge the pings behind this offset.
     let changesEnd = output.offset;
     for (;;) {

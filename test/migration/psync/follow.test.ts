@@ -8,7 +8,17 @@ import { needs } from '../../support/programs.ts';
 import { type ServerProcess, startKvorum } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { ask, follow, infoOf, owned, restart, startSource, untilField } from '../replication-support.ts';
-import { assertSame, breakConnection, lineOf, lines, many, startFollower, statOf, untilConfirmed } from './support.ts';
+import {
+  assertNoFailedCommand,
+  assertSame,
+  breakConnection,
+  lineOf,
+  lines,
+  many,
+  startFollower,
+  statOf,
+  untilConfirmed,
+} from './support.ts';
 
 async function followed(t: TestContext, ...first: string[]): Promise<[source: ServerProcess, follower: ServerProcess]> {
   const source = await owned(t, startKvorum());
@@ -53,6 +63,21 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     assert.match(String(await ask(source, 'ROLE')), new RegExp(`^master,\\d+,127.0.0.1,${follower.port},\\d+$`));
     assert.match(String(await ask(source, 'CLIENT', 'LIST', 'TYPE', 'replica')), /^id=\d+ .* flags=S .*\n$/);
     assert.deepEqual(await lines(source, 'SET a 1', 'WAIT 1 100', 'KV.POLICY LIST'), ['OK', 0, []]);
+  });
+
+  void test('with fewer databases gets none of the keys of the others', async (t) => {
+    const source = await owned(t, startKvorum({ flags: ['--databases', '32'] }));
+    await lines(source, 'SET a zero', 'SELECT 7', 'SET early 1');
+    const follower = await owned(t, startFollower(source, undefined, { flags: ['--databases', '4'] }));
+    await untilConfirmed(source, follower);
+    await lines(source, 'SET b zero', 'SELECT 20', 'SET b twenty', 'SELECT 21', 'SET a 1', 'FLUSHDB');
+    await untilConfirmed(source, follower);
+    assert.deepEqual(await lines(follower, 'MGET a b', 'DBSIZE'), [['zero', 'zero'], 2]);
+    assert.match(
+      (await lineOf(source, follower))?.['left_out_text'] ?? '',
+      /"early" of database 7.*"b" of database 20[^;]*$/,
+    );
+    await assertNoFailedCommand(follower);
   });
 
   void test('is in the metrics', async (t) => {

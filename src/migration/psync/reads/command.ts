@@ -8,10 +8,11 @@ import type { Reply } from '../../../commands/reply.ts';
 import type { Sliced } from '../../../commands/sliced.ts';
 import { type ByteSource, StreamedBulk } from '../../../commands/streamed-bulk.ts';
 import { hasElements } from '../../../keyspace/rows/head.ts';
+import type { Row } from '../../../keyspace/rows/row.ts';
 import type { View } from '../../../keyspace/rows/view.ts';
 import { DamagedError } from '../../../util/byte-cursor.ts';
 import { concatBytes } from '../../../util/bytes.ts';
-import { formatIn, holdsType } from '../abilities.ts';
+import { type Abilities, formatIn, holdsType } from '../abilities.ts';
 import { imageForm, type ImageRequest, type KeyImage, NO_IMAGE, wireImageRequest, wireKeyImage } from './key-image.ts';
 import { longPayload } from './long-payload.ts';
 import { partImage } from './part-image.ts';
@@ -52,8 +53,8 @@ function read(view: View, args: Args): Reply {
   const { abilities, mayBeLarge, part } = requestIn(args);
   const row = rowAt(view, args, 1);
   if (!row.live) return wireKeyImage.encode(NO_IMAGE);
-  if (!holdsType(abilities, row.type))
-    return wireKeyImage.encode({ ...NO_IMAGE, loss: `the follower lacks the type ${typeName(row.type)}` });
+  const loss = wholeLoss(view, row, abilities);
+  if (loss !== undefined) return wireKeyImage.encode({ ...NO_IMAGE, loss });
   const changed = part && partImage(view, row, { key: args.at(1), abilities, part });
   if (changed !== undefined) {
     if (changed.body.length <= SMALL_PART_BYTES) return wireKeyImage.encode(changed);
@@ -68,11 +69,17 @@ function read(view: View, args: Args): Reply {
   return new StreamedBulk(front.length + length, after(front, pieces));
 }
 
+/** Says why the follower cannot have the key at all. */
+function wholeLoss({ database }: View, { type }: Row, abilities: Abilities): string | undefined {
+  if (database >= abilities.databases) return 'the follower is not known to have this database';
+  return holdsType(abilities, type) ? undefined : `the follower lacks the type ${typeName(type)}`;
+}
+
 function isLong(view: View, args: Args): boolean {
   const { abilities, mayBeLarge, part } = requestIn(args);
   if (!mayBeLarge || part !== undefined) return false;
   const row = rowAt(view, args, 1);
-  return row.live && holdsType(abilities, row.type) && hasElements(row.type);
+  return row.live && wholeLoss(view, row, abilities) === undefined && hasElements(row.type);
 }
 
 function* readInSlices(view: View, args: Args): Sliced<Reply> {
