@@ -152,8 +152,14 @@ export class Config {
 
   /** Returns the valid values of a password or secret, the present one first. There are none if that one is empty. */
   secrets(name: 'requirepass' | 'link-secret'): string[] {
-    const [present, previous] = [this.get(name), this.get(`${name}-previous`)];
-    return present === '' ? [] : [...new Set([present, previous || present])];
+    const present = this.get(name);
+    return present === '' ? [] : this.withPrevious(name, present);
+  }
+
+  /** Returns `present`, and after it the previous value of the directive if there is another one. */
+  withPrevious(name: 'requirepass' | 'link-secret' | 'cluster-secret', present: string): [string, ...string[]] {
+    const previous = this.get(`${name}-previous`);
+    return previous === '' || previous === present ? [present] : [present, previous];
   }
 
   /**

@@ -70,11 +70,7 @@ export class BusAccess {
   /** Returns the secrets with which a new connection may be authenticated. */
   secrets(): Secrets {
     const { config } = this.server;
-    const [present, previous] = [
-      config.get('cluster-secret') || this.firstSecret,
-      config.get('cluster-secret-previous'),
-    ];
-    return previous === '' || previous === present ? [present] : [present, previous];
+    return config.withPrevious('cluster-secret', config.get('cluster-secret') || this.firstSecret);
   }
 
   /** Returns why this peer may not connect, or undefined if it may. */
