@@ -9,7 +9,7 @@ import { type Env, monotonicMs, type Timer, type TlsIdentity } from '../env/env.
 import { RemoteError, type RemoteReply, RemoteServer } from '../migration/remote-server.ts';
 import { EMPTY, textOf } from '../util/bytes.ts';
 import { Refusal } from './messages.ts';
-import { LINK_PROTOCOL, NONCE_BYTES, OTHER_SECRET, SessionKey } from './session-key.ts';
+import { LINK_PROTOCOL, NONCE_BYTES, SessionKey } from './session-key.ts';
 
 const CONNECT_MS = 2_000;
 
@@ -44,17 +44,20 @@ export class Channel {
     if (secret === undefined) throw new Refusal('link-secret is not set on this node');
     const login = { user: '', password: '', connectMs: CONNECT_MS, ...(tls === undefined ? {} : { tls }) };
     const channel = new Channel(env, await RemoteServer.open(env.network, { ...address, ...login }));
+    let isProving = false;
     try {
       const callerNonce = env.random.bytes(NONCE_BYTES);
       const calledNonce = await channel.ask('HELLO', LINK_PROTOCOL, callerNonce);
       if (!(calledNonce instanceof Uint8Array)) throw new Refusal(`${formatHostPort(address)} is not a Kvorum server`);
       const key = new SessionKey({ secret, callerNonce, calledNonce, isCaller: true });
+      isProving = true;
       await channel.ask('PROVE', key.seal(EMPTY));
       channel.key = key;
       return channel;
     } catch (error) {
       channel.close();
-      if (others.length > 0 && error instanceof Refusal && error.message.endsWith(OTHER_SECRET)) {
+      // A centre that has answered HELLO refuses PROVE only for a wrong secret.
+      if (others.length > 0 && isProving && error instanceof Refusal) {
         return await Channel.open({ ...options, secrets: others });
       }
       throw error;

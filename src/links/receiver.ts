@@ -24,7 +24,7 @@ import {
   type RowsCall,
   writeGreeting,
 } from './messages.ts';
-import { LINK_PROTOCOL, NONCE_BYTES, OTHER_SECRET, SessionKey } from './session-key.ts';
+import { LINK_PROTOCOL, NONCE_BYTES, SessionKey } from './session-key.ts';
 import { answerForCentre, encodeDifferences, readQuestion } from './trees.ts';
 
 /** A sender stays below this many unanswered calls (sender.ts). */
@@ -122,7 +122,7 @@ export class Receiver {
       if (!(error instanceof DamagedError)) throw error;
       this.sessions.delete(client);
       client.connection.closeAfterReply();
-      throw new CommandError(`ERR ${OTHER_SECRET}`);
+      throw new CommandError('ERR the two centres have different values of link-secret');
     }
   }
 

@@ -23,7 +23,6 @@ import { concatBytes } from '../util/bytes.ts';
 
 export const LINK_PROTOCOL = '1';
 export const NONCE_BYTES = 16;
-export const OTHER_SECRET = 'the two centres have different values of link-secret';
 const SEAL_BYTES = 32;
 
 export class SessionKey {
