@@ -52,8 +52,8 @@ export class ReplacedMembers {
   }
 
   /** Like `read`, but resolves to an empty list if no replica answers. */
-  known(): Promise<readonly Replacement[]> {
-    return this.read().catch(asEmpty);
+  async known(): Promise<readonly Replacement[]> {
+    return (await this.read().catch(ignoreUnavailable)) ?? [];
   }
 
   /** Lists these members. One that is drained already keeps the entry that has its weight. */
@@ -83,12 +83,13 @@ export class ReplacedMembers {
       .change((list) =>
         list.some(isMeant) ? list.map((each) => (isMeant(each) ? { ...each, isConfirmed: true } : each)) : list,
       )
-      .catch(asEmpty);
+      .catch(ignoreUnavailable);
     return true;
   }
 }
 
-function asEmpty(error: unknown): readonly Replacement[] {
-  if (error instanceof CommandError || isStorageError(error)) return [];
+/** Throws any error that does not come from a missing majority or a failing disk. */
+function ignoreUnavailable(error: unknown): undefined {
+  if (error instanceof CommandError || isStorageError(error)) return undefined;
   throw error;
 }
