@@ -105,6 +105,11 @@ function inUse(directory: string, owner: string): DirectoryInUse {
   return new DirectoryInUse(`${directory} is in use by another Kvorum (process ${owner}); stop it, or use another dir`);
 }
 
+const UNWRITABLE = {
+  EACCES: 'cannot be written by this user',
+  EROFS: 'is on a read-only file system; under systemd, add it to ReadWritePaths',
+} as const;
+
 function bind(path: string): Promise<Server | 'taken' | 'unsupported'> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => {
@@ -117,7 +122,7 @@ function bind(path: string): Promise<Server | 'taken' | 'unsupported'> {
       else if (error.code === 'EPERM' || error.code === 'EOPNOTSUPP' || error.code === 'ENOTSUP')
         resolve('unsupported');
       else if (error.code === 'EACCES' || error.code === 'EROFS')
-        reject(new Error(`${absolute(dirname(path))} cannot be written by this user`, { cause: error }));
+        reject(new Error(`${absolute(dirname(path))} ${UNWRITABLE[error.code]}`, { cause: error }));
       else reject(error);
     });
     // In a shard, Node.js would otherwise let the supervisor hold the socket.
