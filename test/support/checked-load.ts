@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RawClient } from './raw-client.ts';
-import { RespError } from './resp-decoder.ts';
+import { RespError, type RespValue } from './resp-decoder.ts';
 import { until } from './until.ts';
 
 const PAUSE_MS = 100;
@@ -72,23 +72,27 @@ export class CheckedLoad {
     }
   }
 
-  private noteError(i: number, { message }: RespError): void {
-    this.lastFailure = `${new Date().toISOString()} client ${i}: ${message}`;
-    this.errors.push(this.lastFailure);
+  /** Notes an error with its delay, which tells a timeout from a refusal when both are reported as LOADING. */
+  private async call(client: RawClient, i: number, ...words: readonly string[]): Promise<RespValue> {
+    const startMs = performance.now();
+    const reply = await client.call(...words);
+    if (reply instanceof RespError) {
+      const tookMs = Math.round(performance.now() - startMs);
+      this.lastFailure = `${new Date().toISOString()} client ${i}: ${words[0]} after ${tookMs} ms: ${reply.message}`;
+      this.errors.push(this.lastFailure);
+    }
+    return reply;
   }
 
   private async writeAndRead(client: RawClient, i: number): Promise<void> {
     const key = `load:${this.sent++}`;
-    const written = await client.call('SET', key, key);
-    if (written instanceof RespError) this.noteError(i, written);
-    else {
+    if (!((await this.call(client, i, 'SET', key, key)) instanceof RespError)) {
       this.acknowledged.push(key);
       this.writes[i] = (this.writes[i] ?? 0) + 1;
     }
     const earlier = this.acknowledged[Math.floor(Math.random() * this.acknowledged.length)];
     if (earlier === undefined) return;
-    const read = await client.call('GET', earlier);
-    if (read instanceof RespError) this.noteError(i, read);
-    else if (read !== earlier) this.wrongReads.push(`${earlier} is ${JSON.stringify(read)}`);
+    const read = await this.call(client, i, 'GET', earlier);
+    if (!(read instanceof RespError) && read !== earlier) this.wrongReads.push(`${earlier} is ${JSON.stringify(read)}`);
   }
 }
