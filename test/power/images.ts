@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { ROOT } from '../check/steps.ts';
+import { newDisk } from '../guest/emulator.ts';
 import { refuse } from '../support/command-line.ts';
 import { scratch } from '../support/scratch.ts';
 import { TIME_PORT } from './time-server.ts';
@@ -50,13 +51,6 @@ export interface Images {
 
 function outputOf(program: string, words: readonly string[]): string {
   return execFileSync(program, words, { cwd: ROOT, encoding: 'utf8' }).trim();
-}
-
-/** Returns the path of an image of ext4, with the contents of the folder if one is given. */
-export function newDisk(folder?: string): string {
-  const path = join(scratch(), 'disk');
-  outputOf('mke2fs', ['-q', '-t', 'ext4', ...(folder === undefined ? [] : ['-d', folder]), path, '2G']);
-  return path;
 }
 
 function ramDiskOf(modules: string): string {

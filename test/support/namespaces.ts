@@ -7,11 +7,16 @@ import { scratch } from './scratch.ts';
 
 const IS_INSIDE = 'KVORUM_TEST_IS_IN_NAMESPACES';
 
+/** Ends the process unless it can enter namespaces and has these programs. */
+export function requirePrograms(...programs: readonly Program[]): void {
+  const missing = describeMissing(['network namespaces', ...programs]);
+  if (missing !== undefined) refuse(`this suite needs root and ${missing}`);
+}
+
 /** Starts this program again in new namespaces, and returns only there. Its temporary directory is then its own too. */
 export function enterNamespaces(...programs: readonly Program[]): void {
   if (process.env[IS_INSIDE] === undefined) {
-    const missing = describeMissing(['network namespaces', ...programs]);
-    if (missing !== undefined) refuse(`this suite needs root and ${missing}`);
+    requirePrograms(...programs);
     const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
     const env = { ...process.env, [IS_INSIDE]: '1', TMPDIR: scratch() };
     process.exit(spawnSync('unshare', [...namespaces, ...process.argv], { stdio: 'inherit', env }).status ?? 1);

@@ -53,6 +53,8 @@ const PROBES = {
   },
   etcd: { command: ['etcd', '--version'], debianPackage: 'etcd-server', isForSuites: true },
   qemu: { command: ['qemu-system-x86_64', '--version'], debianPackage: 'qemu-system-x86', isForSuites: true },
+  debootstrap: { command: ['debootstrap', '--version'], debianPackage: 'debootstrap', isForSuites: true },
+  buildah: { command: ['buildah', '--version'], debianPackage: 'buildah', isForSuites: true },
   busybox: { command: ['dpkg', '--status', 'busybox-static'], debianPackage: 'busybox-static', isForSuites: true },
   'cloud kernel': {
     command: ['dpkg', '--status', 'linux-image-cloud-amd64'],
@@ -62,8 +64,9 @@ const PROBES = {
   /** It installs other versions of Node.js from conda-forge. */
   micromamba: { command: ['micromamba', '--version'], isForSuites: true },
   helm: { command: ['helm', 'version'], isForSuites: true },
-  /** From conda-forge's packages kubernetes-server and coredns. */
+  /** From conda-forge's packages kubernetes-server, kubernetes-node and coredns. The kubelet runs only in a guest. */
   kubernetes: { command: ['kube-apiserver', '--version'], isForSuites: true },
+  kubelet: { command: ['which', 'kubelet'], isForSuites: true },
   coredns: { command: ['coredns', '-version'], isForSuites: true },
   /** Stores that speak S3, from conda-forge's packages rclone and seaweedfs. Debian's rclone cannot serve it. */
   rclone: { command: ['rclone', 'serve', '--help'], output: /^ +s3 /m, isForSuites: true },
