@@ -10,11 +10,14 @@ import { Api } from './api.ts';
 /** The address at which the pods reach the suite's own network namespace. */
 export const GATEWAY = '10.244.0.1';
 export const CLIENT_HOSTS = Array.from({ length: 6 }, (_, i) => `10.245.0.${i + 1}`);
+export const SERVICE_RANGE = '10.96.0.0/16';
+/** The machine to which kube-proxy belongs. */
+export const PROXY_MACHINE = 'machine-0';
 
 const FOLDER = '/run/kubernetes';
 const API_URL = `https://${GATEWAY}:6443`;
-const AUTHORITY = `${FOLDER}/apiserver.crt`;
-const KUBECONFIG = `${FOLDER}/kubeconfig`;
+export const AUTHORITY = `${FOLDER}/apiserver.crt`;
+export const KUBECONFIG = `${FOLDER}/kubeconfig`;
 const ETCD_URL = 'http://127.0.0.1:2379';
 
 export const RESOLVER = `nameserver ${GATEWAY}
@@ -39,7 +42,7 @@ const NETWORK = `
   ip address add ${GATEWAY}/16 dev gateway
   for host in ${CLIENT_HOSTS.join(' ')}; do ip address add $host/32 dev lo; done
   ip link set gateway up
-  ip route add 10.96.0.0/16 dev gateway
+  ip route add ${SERVICE_RANGE} dev gateway
   echo 1 >/proc/sys/net/ipv4/ip_forward
   mount --bind ${FOLDER}/resolv.conf /etc/resolv.conf`;
 
@@ -79,10 +82,10 @@ export async function startControlPlane(logs: string): Promise<Api> {
   start(`etcd --data-dir ${FOLDER}/etcd --listen-client-urls ${ETCD_URL} --advertise-client-urls ${ETCD_URL}`);
   // From version 1.35 on, the gate for the zones of pods is open by default.
   start(`kube-apiserver --etcd-servers ${ETCD_URL} --cert-dir ${FOLDER} --bind-address ${GATEWAY} --advertise-address ${GATEWAY}
-    --service-cluster-ip-range 10.96.0.0/16 --token-auth-file ${write('tokens', `${token},suite,suite,system:masters\n`)}
+    --service-cluster-ip-range ${SERVICE_RANGE} --token-auth-file ${write('tokens', `${token},suite,suite,system:masters\n`)}
     --authorization-mode RBAC --service-account-issuer https://kubernetes.default.svc --service-account-key-file ${key}
     --service-account-signing-key-file ${key} --disable-admission-plugins TaintNodesByCondition
-    --feature-gates PodTopologyLabelsAdmission=true`);
+    --feature-gates PodTopologyLabelsAdmission=true --kubelet-preferred-address-types InternalIP`);
   const api = await eventually(async () => {
     const client = new Api(API_URL, token, readFileSync(AUTHORITY, 'utf8'));
     if ((await client.send('GET', '/api/v1/namespaces/default/services/kubernetes')) === undefined) {
@@ -91,12 +94,13 @@ export async function startControlPlane(logs: string): Promise<Api> {
     return client;
   });
   const common = `--kubeconfig ${KUBECONFIG} --leader-elect=false --secure-port 0`;
-  // The machines send no heartbeats.
+  // The stand-ins for kubelets send no heartbeats.
   start(`kube-controller-manager ${common} --root-ca-file ${AUTHORITY} --controllers *,-node-lifecycle-controller
     --flex-volume-plugin-dir ${FOLDER}/plugins`);
-  start(`kube-scheduler ${common}`);
+  // The scheduler can miss that a claim was bound a moment after its pod was made, and would look again only after five minutes.
+  start(`kube-scheduler ${common} --pod-max-in-unschedulable-pods-duration 5s`);
   // With these zeros it changes no setting of the kernel outside this network namespace.
-  start(`kube-proxy --kubeconfig ${KUBECONFIG} --hostname-override machine-0 --proxy-mode iptables --oom-score-adj 0
+  start(`kube-proxy --kubeconfig ${KUBECONFIG} --hostname-override ${PROXY_MACHINE} --proxy-mode iptables --oom-score-adj 0
     --iptables-localhost-nodeports=false --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0
     --conntrack-tcp-timeout-close-wait 0`);
   start(`coredns -conf ${write('Corefile', COREFILE)}`);

@@ -46,6 +46,11 @@ export class Machines {
     );
   }
 
+  isReady(name: string): boolean {
+    const { isReady, isDeleted } = this.pod(name);
+    return isReady && !isDeleted;
+  }
+
   private async follow(): Promise<void> {
     const { api, volumes, logs, pods } = this;
     for (; ; await sleep(POLL_MS)) {

@@ -1,13 +1,13 @@
 /** `npm run suite -- kubernetes`: operates the Helm chart on a real control plane, by the commands of the manual. */
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, rmSync } from 'node:fs';
 import { ROOT } from '../check/steps.ts';
 import { builtRelease } from '../released/build.ts';
 import { LAST_RELEASE } from '../released/release.ts';
 import { commandLine, listOf, refuse } from '../support/command-line.ts';
 import { enterNamespaces } from '../support/namespaces.ts';
+import { versionOf } from '../support/package-version.ts';
 import { scratch } from '../support/scratch.ts';
 import { startControlPlane } from './control-plane.ts';
 import { buildImage } from './images.ts';
@@ -42,8 +42,7 @@ for (const [context, built] of [
   [ROOT, program],
   [released, released],
 ] as const) {
-  const { version } = JSON.parse(readFileSync(join(built, 'package.json'), 'utf8')) as { version: string };
-  buildImage(`${REGISTRY}/kvorum:${version}`, context, built);
+  buildImage(`${REGISTRY}/kvorum:${versionOf(built)}`, context, built);
 }
 rmSync(LOGS, { recursive: true, force: true });
 mkdirSync(LOGS, { recursive: true });
@@ -56,8 +55,8 @@ async function play(name: string, { run, isOutage = false }: Scenario): Promise<
   const overlaps = new Set<string>();
   const watch = setInterval(() => {
     if (!release.isInstalled) return;
-    const down = [0, 1, 2].map((pod) => machines.pod(`kvorum-${pod}`)).filter((pod) => pod.isDeleted || !pod.isReady);
-    if (down.length > 1) overlaps.add(down.map((pod) => pod.name).join(' and '));
+    const down = ['kvorum-0', 'kvorum-1', 'kvorum-2'].filter((pod) => !machines.isReady(pod));
+    if (down.length > 1) overlaps.add(down.join(' and '));
   }, WATCH_MS);
   await run(release);
   await release.settle(3);

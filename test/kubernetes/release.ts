@@ -15,18 +15,21 @@ import { RespError, type RespValue } from '../support/resp-decoder.ts';
 import { scratch } from '../support/scratch.ts';
 import { eventually } from '../support/until.ts';
 import { CLIENT_HOSTS } from './control-plane.ts';
-import type { Machines } from './machines.ts';
 
 export const REGISTRY = 'registry.invalid';
 export const SERVICE = 'kvorum.default.svc';
 
 const CONNECT_MS = 1_000;
-/** The manual's commands wait for up to an hour. */
-const COMMAND_SECONDS = '300';
 
 export const hostOf = (pod: number): string => `kvorum-${pod}.kvorum-nodes.default.svc`;
 
-export class Release {
+/** What runs the pods. */
+export interface Kubelets {
+  /** A pod that is being deleted is not ready. */
+  isReady(pod: string): boolean | Promise<boolean>;
+}
+
+export class Release<Machines extends Kubelets = Kubelets> {
   readonly machines: Machines;
   /** The operator's working directory. */
   readonly folder = scratch();
@@ -38,15 +41,18 @@ export class Release {
   load = new CheckedLoad([]);
   private readonly clients = new Map<number, RawClient>();
   private readonly nextHosts = new Map<number, string>();
+  private readonly commandSeconds: number;
 
-  constructor(machines: Machines) {
+  /** A script is ended after `commandSeconds`, since the manual's commands wait for up to an hour. */
+  constructor(machines: Machines, { commandSeconds = 300 } = {}) {
     this.machines = machines;
+    this.commandSeconds = commandSeconds;
     symlinkSync(`${ROOT}packaging`, join(this.folder, 'packaging'));
   }
 
   shell(script: string, variables: Record<string, string> = {}, cwd = this.folder): Promise<string> {
     const env = { ...process.env, REGISTRY, KVORUM_AUTH: this.password, ...variables };
-    return run('timeout', [COMMAND_SECONDS, 'bash', '-eo', 'pipefail', '-c', script], { cwd, env });
+    return run('timeout', [String(this.commandSeconds), 'bash', '-eo', 'pipefail', '-c', script], { cwd, env });
   }
 
   /** Runs a block of commands of the manual. */
@@ -64,9 +70,9 @@ export class Release {
   }
 
   /** Runs commands that end by setting KVORUM_AUTH, and starts the load. */
-  async install(script: string, cwd?: string): Promise<void> {
+  async install(script: string, { cwd = this.folder, pods = 3 } = {}): Promise<void> {
     this.password = (await this.shell(`${script}\necho "$KVORUM_AUTH"`, {}, cwd)).split('\n').at(-1) ?? '';
-    await this.settle(3);
+    await this.settle(pods);
     this.isInstalled = true;
     this.startLoad();
     await this.load.progress();
@@ -110,7 +116,7 @@ export class Release {
       const client = new RawClient(socket, 'text');
       const reply = await client.call('AUTH', this.password);
       if (!(reply instanceof RespError)) return client;
-      this.load.errors.push(reply.message);
+      this.load.errors.push(`${new Date().toISOString()} AUTH at ${host}: ${reply.message}`);
       throw new Error(reply.message);
     } catch (error) {
       socket.destroy();
@@ -134,11 +140,13 @@ export class Release {
 
   /** Waits until this many pods are ready, and are a balanced cluster without any other member. */
   async settle(pods: number): Promise<void> {
-    const fields = [`known_nodes:${pods * this.shards}`, 'state:ok', 'slots_moving:0', 'slots_short_of_replicas:0'];
+    const members = pods * this.shards;
+    // A single member has only the fields of Redis.
+    const balanced = members === 1 ? [] : ['slots_moving:0', 'slots_short_of_replicas:0'];
+    const fields = [`known_nodes:${members}`, 'state:ok', ...balanced];
     for (let pod = 0; pod < pods; pod++) {
       await eventually(async () => {
-        const { isReady, isDeleted } = this.machines.pod(`kvorum-${pod}`);
-        assert.ok(isReady && !isDeleted, `kvorum-${pod} is ready`);
+        assert.ok(await this.machines.isReady(`kvorum-${pod}`), `kvorum-${pod} is ready`);
         const info = String(await this.ask(pod, 'CLUSTER', 'INFO'));
         for (const field of fields) assert.ok(info.includes(`cluster_${field}\r`), `kvorum-${pod}: ${info}`);
       });

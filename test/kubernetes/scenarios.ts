@@ -10,11 +10,13 @@ import { LAST_RELEASE } from '../released/release.ts';
 import { manualCommands } from '../support/manual-commands.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
-import { S3Store } from '../support/s3-store.ts';
 import { trusted } from '../support/tls-identity.ts';
 import { eventually, until } from '../support/until.ts';
-import { GATEWAY } from './control-plane.ts';
-import { hostOf, type Release, SERVICE } from './release.ts';
+import { flushAndRestore, startBucket } from './backups.ts';
+import type { Machines } from './machines.ts';
+import { hostOf, type Release as AnyRelease, SERVICE } from './release.ts';
+
+type Release = AnyRelease<Machines>;
 
 export interface Scenario {
   run(release: Release): Promise<void>;
@@ -24,6 +26,7 @@ export interface Scenario {
 
 const PODS = [0, 1, 2];
 const QUICKER = '--set minReadySeconds=3';
+const CHANGING_SECRETS = 'Changing the password and the cluster secret';
 
 const idsOf = (release: Release): Promise<unknown[]> =>
   Promise.all(PODS.map((pod) => release.ask(pod, 'CLUSTER', 'MYID')));
@@ -64,7 +67,7 @@ export async function install(release: Release): Promise<void> {
 }
 
 export function installReleased(release: Release): Promise<void> {
-  return release.install(manualCommands('Kubernetes'), builtRelease(LAST_RELEASE));
+  return release.install(manualCommands('Kubernetes'), { cwd: builtRelease(LAST_RELEASE) });
 }
 
 async function upgrade(release: Release): Promise<void> {
@@ -119,9 +122,7 @@ async function volume(release: Release): Promise<void> {
 }
 
 async function backup(release: Release): Promise<void> {
-  const store = new S3Store();
-  const variables = Object.entries(await store.listen(GATEWAY)).map(([name, value]) => `${name}=${value}\n`);
-  writeFileSync(join(release.folder, 'store.env'), variables.join(''));
+  await startBucket(release);
   await release.follow('Backups', 0, { BUCKET: 'bucket' });
   await release.follow('Backups', 1);
   assert.ok(Number(await release.info(0, 'last_backup_time')) > 0);
@@ -135,21 +136,45 @@ function untilArchived(release: Release, momentMs: number): Promise<void> {
   );
 }
 
-async function secrets(release: Release): Promise<void> {
-  const [old, NEW_PASSWORD] = [release.password, 'a "new" word, #2'];
-  const secretOf = (): Promise<unknown> => release.ask(0, 'CONFIG', 'GET', 'cluster-secret');
-  const oldSecret = await secretOf();
-  await release.follow('Changing the password and the cluster secret', 0, { NEW_PASSWORD });
-  await release.untilUpdated();
-  release.password = NEW_PASSWORD;
-  await release.follow('Changing the password and the cluster secret', 1);
-  await release.untilUpdated();
-  assert.notDeepEqual(await secretOf(), oldSecret);
+async function secretOf(release: Release): Promise<string> {
+  const [, secret] = (await release.ask(0, 'CONFIG', 'GET', 'cluster-secret')) as [string, string];
+  return secret;
+}
+
+async function assertRefused(password: string): Promise<void> {
   for (const pod of PODS) {
     const client = await eventually(() => RawClient.connect({ host: hostOf(pod), port: 6379 }));
-    assert.ok((await client.call('AUTH', old)) instanceof RespError);
+    assert.ok((await client.call('AUTH', password)) instanceof RespError);
     await client.close();
   }
+}
+
+async function secrets(release: Release): Promise<void> {
+  const [old, oldSecret, NEW_PASSWORD] = [release.password, await secretOf(release), 'a "new" word, #2'];
+  await release.follow(CHANGING_SECRETS, 0, { NEW_PASSWORD });
+  await release.untilUpdated();
+  release.password = NEW_PASSWORD;
+  await release.follow(CHANGING_SECRETS, 1);
+  await release.untilUpdated();
+  assert.notEqual(await secretOf(release), oldSecret);
+  await assertRefused(old);
+}
+
+/** Changes both values again, now in a Secret of the operator. The archiver and the Jobs of later scenarios log in with it. */
+async function ownSecret(release: Release): Promise<void> {
+  const update = async (directives: Record<string, string>): Promise<void> => {
+    const lines = Object.entries(directives).map(([name, value]) => `${name} ${JSON.stringify(value)}\n`);
+    writeFileSync(join(release.folder, 'secrets.conf'), lines.join(''));
+    await release.follow(CHANGING_SECRETS, 2);
+    await release.untilUpdated();
+  };
+  const old = release.password;
+  const next = { requirepass: 'the "third" word', 'cluster-secret': randomBytes(32).toString('hex') };
+  await update({ ...next, 'requirepass-previous': old, 'cluster-secret-previous': await secretOf(release) });
+  release.password = next.requirepass;
+  await update(next);
+  assert.equal(await secretOf(release), next['cluster-secret']);
+  await assertRefused(old);
 }
 
 async function disks(release: Release): Promise<void> {
@@ -192,18 +217,6 @@ async function restore(release: Release): Promise<void> {
   await flushAndRestore(release, kept);
   await release.change('--set archiver.enabled=false');
   for (const pod of PODS) assert.equal(await release.info(pod, 'archive_enabled'), '0');
-}
-
-/** Checks that the restore brings back the keys `kept`, but not the last one. */
-async function flushAndRestore(release: Release, kept: readonly string[]): Promise<void> {
-  const { load } = release;
-  await load.stop();
-  await load.audit(await release.connect());
-  await release.ask(0, 'FLUSHALL');
-  await release.follow('Restoring', 0);
-  await load.audit(await eventually(() => release.connect()), kept);
-  assert.equal(await release.ask(0, 'GET', load.acknowledged.at(-1) ?? ''), null);
-  release.startLoad();
 }
 
 function customResource(kind: string): object {
@@ -276,6 +289,7 @@ export const SCENARIOS = {
   volume: { run: volume },
   backup: { run: backup },
   secrets: { run: secrets },
+  'own-secret': { run: ownSecret },
   disks: { run: disks },
   size: { run: size },
   restore: { run: restore },

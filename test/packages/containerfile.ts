@@ -1,4 +1,4 @@
-/** Reads the last stage of the Containerfile, for the tests that stand in for a container engine. */
+/** Reads the last stage of the Containerfile, for the tests that build or run the image. */
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,12 +7,13 @@ import { CHECKOUT } from './sandbox.ts';
 
 export const CONTAINERFILE = join(CHECKOUT, 'packaging/container/Containerfile');
 
+const source = readFileSync(CONTAINERFILE, 'utf8');
+
+/** The image on which the last stage builds. */
+export const baseImage = [...source.matchAll(/^FROM (\S+)/gm)].at(-1)?.[1] ?? assert.fail('no FROM');
+
 /** The instructions of the Containerfile's last stage, as pairs of a keyword and its text. */
-export const instructions = (
-  readFileSync(CONTAINERFILE, 'utf8')
-    .split(/^FROM .*$/m)
-    .at(-1) ?? ''
-)
+export const instructions = (source.split(/^FROM .*$/m).at(-1) ?? '')
   .replaceAll('\\\n', '')
   .split('\n')
   .flatMap((line) => {
