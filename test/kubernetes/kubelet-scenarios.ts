@@ -59,7 +59,7 @@ async function backup(release: GuestRelease): Promise<void> {
   await flushAndRestore(release, kept);
 }
 
-/** The kernel ends the node, as it would for lack of memory. */
+/** The node gets SIGKILL, as it would for lack of memory. */
 async function crash(release: GuestRelease): Promise<void> {
   const container = (await statusOf(release, 'containerID')).replace('containerd://', '');
   await release.machines.guest.shell(`sudo ctr --namespace k8s.io tasks kill --signal SIGKILL ${container}`);
