@@ -19,7 +19,7 @@ export interface CompareOptions {
   /** Compares so many keys of each database, or undefined for all. */
   readonly sample: number | undefined;
   readonly env: Pick<Env, 'clock' | 'timers'>;
-  /** Whether to count apart what an older Redis or Valkey, or one without modules, cannot hold. */
+  /** Whether to count apart what an older Redis or Valkey, or one with fewer modules or databases, cannot hold. */
   readonly expectsLeftOut?: boolean;
   /** Called for each difference. */
   readonly tell: (what: string) => void;
@@ -143,7 +143,7 @@ class DatabaseCompare {
 
   /** Notes a difference that another look would not remove, and returns any other. */
   private unlessLeftOut(key: RemoteKey, reason: string): string {
-    if (reason === '' || fitsEveryFollower(key)) return reason;
+    if (reason === '' || (this.options.target.hasDatabase && fitsEveryFollower(key))) return reason;
     this.total.leftOut++;
     this.note([key.key], [reason]);
     return '';

@@ -99,6 +99,10 @@ export class RemoteDataset {
     this.selected = this.masters.filter((_, i) => has[i]);
   }
 
+  get hasDatabase(): boolean {
+    return this.selected.length > 0;
+  }
+
   /** The number of keys in the selected database. */
   async size(): Promise<number> {
     const sizes = await Promise.all(this.selected.map(({ server }) => server.call('DBSIZE')));

@@ -15,8 +15,8 @@ import { until } from '../support/until.ts';
 import { cutover, followerAt, keepCounting, kvorumTool, ownedCluster, startCutover } from './cutover-support.ts';
 import { ask, askAll, type At, follow, infoOf, owned, startSource, untilField } from './replication-support.ts';
 
-function startPair(context: TestContext): Promise<[redis: ServerProcess, kvorum: ServerProcess]> {
-  return Promise.all([owned(context, startSource()), owned(context, startKvorum())]);
+function startPair(context: TestContext, flags: string[] = []): Promise<[redis: ServerProcess, kvorum: ServerProcess]> {
+  return Promise.all([owned(context, startSource()), owned(context, startKvorum({ flags }))]);
 }
 
 function untilBlocked(server: At, clients: number): Promise<void> {
@@ -107,10 +107,12 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
   });
 
   test('what Redis cannot hold needs consent, which excuses no other difference', async (context) => {
-    const [redis, kvorum] = await startPair(context);
+    const [redis, kvorum] = await startPair(context, ['--databases', '20']);
     await askAll(kvorum, [
       ['SET', 'plain', 1],
       ['JSON.SET', 'document', '$', '{}'],
+      ['SELECT', 17],
+      ['SET', 'beyond', 1],
     ]);
     await follow(redis, kvorum);
     assert.match(await kvorumTool('status', kvorum), /PROBLEM the follower \S+ cannot hold .*document[^]*exit 1$/);
@@ -128,7 +130,10 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
       /"plain" .* differs[^]*takes writes again.\nexit 1$/,
     );
     assert.equal(await ask(kvorum, 'SET', 'plain', 2), 'OK');
-    assert.match(await cutover(kvorum, redis, '--accept-left-out'), /"document" .* is missing[^]*exit 0$/);
+    assert.match(
+      await cutover(kvorum, redis, '--accept-left-out'),
+      /"document" .* is missing[^]*"beyond" .* is missing[^]*exit 0$/,
+    );
     assert.equal(await ask(redis, 'INCR', 'plain'), 3);
   });
 
