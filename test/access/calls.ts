@@ -77,7 +77,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   vrange: ['app:vectors - +'],
   'kv.xrestore': ['app:stream 1'],
   'kv.linkwrite': ['app:string TIDY'],
-  'kv.followerread': ['app:string \u0001\0\0\0\0\0'],
+  'kv.followerread': ['app:string \u0001\0\0\0\0\0\0\0\u0010\0'],
   'kv.changeread': ['app:string \u0001\0\0\0\0\0'],
   'kv.delolder': ['app:string 1 0'],
   migrate: ['127.0.0.1 0 app:string 0 1', '127.0.0.1 0 "" 0 1 AUTH KEYS KEYS app:string'],
