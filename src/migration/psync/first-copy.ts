@@ -13,7 +13,6 @@ import { imageForm, type KeyImage } from './reads/key-image.ts';
 import type { SourceReads, WantedKey } from './source-reads.ts';
 
 const MARK_BYTES = 20;
-const SPOOL_NAME = /^psync-[0-9a-f]+\.rdb$/;
 
 export interface FirstCopyDeps {
   readonly server: Server;
@@ -41,6 +40,8 @@ export async function sendSized(deps: FirstCopyDeps): Promise<void> {
   const path = join(resolve(server.config.get('dir')), `psync-${randomName(server)}.rdb`);
   const file = disk.open(path, 'create');
   try {
+    // Without a name, the file is freed even if the process is killed.
+    disk.unlink(path);
     let size = 0;
     await writeFile(deps, async (bytes) => {
       await file.write(bytes, size);
@@ -55,15 +56,7 @@ export async function sendSized(deps: FirstCopyDeps): Promise<void> {
     }
   } finally {
     file.close();
-    disk.unlink(path);
   }
-}
-
-/** Deletes the files that a crash has left. */
-export function removeSpools({ env: { disk }, config }: Server): void {
-  const directory = resolve(config.get('dir'));
-  if (!disk.exists(directory)) return;
-  for (const name of disk.list(directory)) if (SPOOL_NAME.test(name)) disk.unlink(join(directory, name));
 }
 
 export function randomName({ env }: Server): string {

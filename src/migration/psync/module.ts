@@ -8,7 +8,6 @@ import { changesModule } from '../../features/change-feed/module.ts';
 import { defineModule } from '../../kernel/module.ts';
 import { callerTls } from '../../kernel/tls.ts';
 import { sharedValuesModule } from '../../wiring/shared-values/module.ts';
-import { removeSpools } from './first-copy.ts';
 import { FLUSHED_SLOTS } from './flushes.ts';
 import { Followers } from './followers.ts';
 import { followerRead } from './reads/command.ts';
@@ -26,7 +25,6 @@ export const followersModule = defineModule({
     peers.serve(FLUSHED_SLOTS, () => server.keyspace.state.slotMarks.slots);
     hooks.provide(FOLLOWER_CONTROL, followers);
     return {
-      start: () => removeSpools(server),
       drain: () => followers.endAll('this node stops'),
       metrics: () => metricsOf(followers.list()),
     };
