@@ -3,7 +3,7 @@
 import { Lifetime } from '../background/lifetime.ts';
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
-import { isStorageError } from '../engine/engine-error.ts';
+import { isCommandFailure } from '../dispatch/error-reply.ts';
 import { syncStore } from '../engine/store.ts';
 import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
@@ -347,7 +347,7 @@ export class Links implements LinkControl {
   /** Logs each reason once. The next tick tries again. */
   private noteFailure(error: unknown): void {
     if (this.life.isOver) return;
-    if (!(error instanceof CommandError || isStorageError(error))) throw error;
+    if (!isCommandFailure(error)) throw error;
     if (error.message === this.lastFailure) return;
     this.lastFailure = error.message;
     this.deps.server.env.log.warn("failed to read or update the record of this centre's links", {

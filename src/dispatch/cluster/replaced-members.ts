@@ -6,8 +6,7 @@
  * drained, so a listed member may still be a member.
  */
 
-import { CommandError } from '../../commands/errors.ts';
-import { isStorageError } from '../../engine/engine-error.ts';
+import { isCommandFailure } from '../error-reply.ts';
 import type { Env } from '../../env/env.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Member } from '../../cluster/member.ts';
@@ -90,6 +89,6 @@ export class ReplacedMembers {
 
 /** Throws any error that does not come from a missing majority or a failing disk. */
 function ignoreUnavailable(error: unknown): undefined {
-  if (error instanceof CommandError || isStorageError(error)) return undefined;
+  if (isCommandFailure(error)) return undefined;
   throw error;
 }

@@ -8,7 +8,7 @@
 import { RESTORING } from '../../commands/errors-server.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks } from '../../commands/sliced.ts';
-import { isStorageError } from '../../engine/engine-error.ts';
+import { isCommandFailure } from '../error-reply.ts';
 import { syncStore } from '../../engine/store.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
@@ -121,7 +121,7 @@ export class SharedValue<T> {
       await this.read();
       return true;
     } catch (thrown) {
-      if (thrown instanceof CommandError || isStorageError(thrown)) return false;
+      if (isCommandFailure(thrown)) return false;
       throw thrown;
     }
   }

@@ -7,7 +7,7 @@ import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { slotOfCursor } from '../../commands/keys/scan-tokens.ts';
 import type { Reply } from '../../commands/reply.ts';
-import { isStorageError } from '../../engine/engine-error.ts';
+import { isCommandFailure } from '../../dispatch/error-reply.ts';
 import { monotonicMs } from '../../env/env.ts';
 import type { Client } from '../../dispatch/client.ts';
 import { READ_ONLY } from '../../dispatch/following.ts';
@@ -117,7 +117,7 @@ export class Deleter {
       } while (monotonicMs(server.env.clock) < endMs);
       return progress('running');
     } catch (error) {
-      if (!(error instanceof CommandError || isStorageError(error))) throw error;
+      if (!isCommandFailure(error)) throw error;
       return progress('running', error.message);
     }
   }

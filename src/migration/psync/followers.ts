@@ -11,6 +11,7 @@ import type {
   Greeting,
   StreamOffset,
 } from '../../dispatch/follower-control.ts';
+import { isCommandFailure } from '../../dispatch/error-reply.ts';
 import type { TlsIdentity } from '../../env/env.ts';
 import type { FeedDeps } from '../../features/change-feed/feed.ts';
 import type { Jobs } from '../../util/jobs.ts';
@@ -18,7 +19,6 @@ import { type Abilities, abilitiesOf, TELLING_COMMANDS } from './abilities.ts';
 import { randomName } from './first-copy.ts';
 import { probe } from './probe.ts';
 import type { Checkpoint, FollowerRecord, Records } from './records.ts';
-import { mayPass } from './source-reads.ts';
 import { Session, type SessionStart } from './session.ts';
 
 const TICK_MS = 1_000;
@@ -145,7 +145,7 @@ export class Followers implements FollowerControl {
     client.connection.setReplyMode('off');
     jobs.job({ name: 'followers', priority: 'high', isDetached: true }, async (job) => {
       const session = new Session({ feed, records, counts: this.counts }, start, job);
-      const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true, isTransient: mayPass };
+      const ticks = { name: 'follower-records', intervalMs: TICK_MS, isDetached: true, isTransient: isCommandFailure };
       const ticker = jobs.every(ticks, () => session.tick());
       const ended = session.run();
       this.sessions.set(client, { session, ended });

@@ -9,10 +9,10 @@ import { enableFeature } from '../../commands/features.ts';
 import { throwIfError } from '../../dispatch/own-commands.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { SharedValue } from '../../dispatch/shared/shared-value.ts';
+import { isCommandFailure } from '../../dispatch/error-reply.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { FOLLOWERS_POLICY, hasFollowers, withoutFollowers } from '../../schema/policy.ts';
 import type { Losses } from './follower-keys.ts';
-import { mayPass } from './source-reads.ts';
 
 /** Each follower costs as many reads as there are writes, and a broken connection may leave a record behind. */
 const MAX_RECORDS = 32;
@@ -104,7 +104,7 @@ export class Records {
   private watch(): void {
     if (this.hasJob || !hasFollowers(this.server.keyspace.linkedKeys.policies)) return;
     this.hasJob = true;
-    this.jobs.job({ name: 'follower-records', isDetached: true, isTransient: mayPass }, async ({ sleep }) => {
+    this.jobs.job({ name: 'follower-records', isDetached: true, isTransient: isCommandFailure }, async ({ sleep }) => {
       do {
         await sleep(CHECK_MS);
         if ((await this.value.refresh()) && this.value.known?.every((record) => this.hasExpired(record)) === true)

@@ -9,6 +9,7 @@ import type { HostPort } from '../../config/cluster-options.ts';
 import { mayReadAll } from '../../dispatch/acl/key-access.ts';
 import type { Client } from '../../dispatch/client.ts';
 import type { FollowerCounts, FollowerFacts, StreamOffset } from '../../dispatch/follower-control.ts';
+import { isCommandFailure } from '../../dispatch/error-reply.ts';
 import { messageOf, monotonicMs } from '../../env/env.ts';
 import type { FeedDeps } from '../../features/change-feed/feed.ts';
 import { FOLLOWER_SCOPE, type LogPlace, LogReader, LostPlace } from '../../features/change-feed/log-reader.ts';
@@ -22,7 +23,7 @@ import { Flushes } from './flushes.ts';
 import { FollowerKeys, lossText } from './follower-keys.ts';
 import { Disconnected, Output } from './output.ts';
 import type { Checkpoint, FollowerRecord, Records } from './records.ts';
-import { mayPass, SourceReads } from './source-reads.ts';
+import { SourceReads } from './source-reads.ts';
 
 const PING_MS = 1_000;
 
@@ -105,7 +106,10 @@ export class Session {
     } catch (error) {
       if (error instanceof LostPlace) this.confirmations.forget();
       const isExpected =
-        error instanceof Disconnected || error instanceof LostPlace || mayPass(error) || this.job.signal.aborted;
+        error instanceof Disconnected ||
+        error instanceof LostPlace ||
+        isCommandFailure(error) ||
+        this.job.signal.aborted;
       const reason = this.failure ?? messageOf(error);
       log[isExpected ? 'warn' : 'error']('a follower is disconnected', { event: 'link', follower, reason });
     }

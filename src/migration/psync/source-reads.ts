@@ -8,7 +8,7 @@ import { StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { Client } from '../../dispatch/client.ts';
 import { NO_CONNECTION } from '../../dispatch/no-connection.ts';
 import { runAtQuorum, scanPrefix } from '../../dispatch/own-commands.ts';
-import { isStorageError } from '../../engine/engine-error.ts';
+import { isCommandFailure } from '../../dispatch/error-reply.ts';
 import { messageOf, monotonicMs } from '../../env/env.ts';
 import { bulkOf, ChosenReads, type ChosenReadsDeps } from '../../features/change-feed/chosen-reads.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
@@ -114,7 +114,7 @@ export class SourceReads {
         if (untilMs === undefined)
           server.env.log.debug('a read for a follower has failed', { reason: messageOf(error) });
         untilMs ??= nowMs + server.config.get('repl-timeout') * 1000;
-        if (!mayPass(error) || nowMs > untilMs) throw error;
+        if (!isCommandFailure(error) || nowMs > untilMs) throw error;
       }
       await this.deps.onFailure();
       await job.sleep(retryMs.CATCH_UP);
@@ -169,11 +169,6 @@ export class SourceReads {
     client.cluster.choose(QUORUM);
     return client;
   }
-}
-
-/** Whether the error comes from the state of the cluster or the disk, and not from a bug. */
-export function mayPass(error: unknown): boolean {
-  return error instanceof CommandError || isStorageError(error);
 }
 
 async function fill(stream: StreamedBulk, buffer: Uint8Array): Promise<void> {
