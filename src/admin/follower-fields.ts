@@ -37,11 +37,10 @@ export function withAllFollowers(section: string, texts: readonly string[]): str
     .flatMap((text) => text.match(FOLLOWER) ?? [])
     .map((lines, i) => lines.replaceAll(/^(slave|follower)\d+/gm, `$1${i}`));
   const lines = `connected_slaves:${followers.length}\r\n${followers.join('')}`;
-  const offsets = texts.map((text) => Number(OFFSET.exec(text)?.[1] ?? 0));
   return section
     .replaceAll(FOLLOWER, '')
     .replace(/^connected_slaves:\d+\r\n/m, () => lines)
-    .replace(OFFSET, `master_repl_offset:${maxOf(offsets)}`);
+    .replace(OFFSET, `master_repl_offset:${maxOf(texts.map(offsetIn))}`);
 }
 
 /** The reply to ROLE of a master. */
@@ -58,7 +57,10 @@ export function masterRole(followers: readonly FollowerFacts[]): Reply {
 export function withOtherFollowers(role: Reply, texts: readonly string[]): Reply {
   if (!isArray(role) || role[0] !== 'master') return role;
   const [, own, listed] = role as readonly [string, number, readonly Reply[]];
-  const offsets = texts.map((text) => Number(OFFSET.exec(text)?.[1] ?? 0));
   const others = [...texts.join('').matchAll(/^slave\d+:ip=(.*),port=(\d+),state=online,offset=(\d+)/gm)];
-  return ['master', maxOf(offsets, own), [...listed, ...others.map((match) => match.slice(1))]];
+  return ['master', maxOf(texts.map(offsetIn), own), [...listed, ...others.map((match) => match.slice(1))]];
+}
+
+function offsetIn(text: string): number {
+  return Number(OFFSET.exec(text)?.[1] ?? 0);
 }

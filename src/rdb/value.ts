@@ -149,7 +149,7 @@ function writeStrings(out: RdbWriter, strings: readonly Uint8Array[]): void {
   for (const each of strings) out.string(each);
 }
 
-/** Writes a hash field by field. `earliestMs` is not after any deadline, or 0 if there is none. */
+/** Writes a hash field by field. `earliestMs` must be at or before every deadline, and 0 if no field has one. */
 export class HashWriter {
   private readonly dialect: Dialect | undefined;
   private readonly earliestMs: number;

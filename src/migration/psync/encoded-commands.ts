@@ -1,6 +1,6 @@
 /** Commands in RESP, as a follower receives them. */
 
-import { bytesOf, joinBytes } from '../../util/bytes.ts';
+import { bytesOf, joinBytes, latin1 } from '../../util/bytes.ts';
 
 /** A string is in latin1. */
 export type CommandWord = string | number | bigint | Uint8Array;
@@ -11,14 +11,12 @@ const LINE_END = '\r\n';
 const COPIED_BYTES = 16 * 1024;
 
 export class EncodedCommands {
-  count = 0;
   bytes = 0;
   private parts: Uint8Array[] = [];
   private text = '';
 
   /** Words above `COPIED_BYTES` must not change until the commands have been taken and used. */
   add(words: readonly CommandWord[]): void {
-    this.count++;
     this.addText(`*${words.length}${LINE_END}`);
     for (const word of words) {
       const content = word instanceof Uint8Array ? word : String(word);
@@ -32,7 +30,7 @@ export class EncodedCommands {
   /** Adds commands that are encoded already. */
   addBytes(bytes: Uint8Array): void {
     if (bytes.length <= COPIED_BYTES) {
-      this.addText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'));
+      this.addText(latin1(bytes));
       return;
     }
     this.endText();
@@ -44,7 +42,7 @@ export class EncodedCommands {
     this.endText();
     const { parts } = this;
     this.parts = [];
-    this.count = this.bytes = 0;
+    this.bytes = 0;
     return parts;
   }
 

@@ -1,12 +1,12 @@
 /** Decides from the INFO of both sides whether a Redis or Valkey follows a Kvorum, and what it still lacks. */
 
-import { type FollowerFacts, followersOf } from '../status/followers.ts';
+import { type ReportedFollower, followersOf } from '../status/followers.ts';
 import { sourceOf } from '../status/following.ts';
 import { counted } from '../tool.ts';
 import type { Sides } from './backlog.ts';
 
 /** What the source says of the target. Returns undefined if the target is connected to none of its members. */
-export function followerIn({ masters, target }: Sides): FollowerFacts | undefined {
+export function followerIn({ masters, target }: Sides): ReportedFollower | undefined {
   if (target.info.get('master_link_status') !== 'up') return undefined;
   return followersOf(masters).find(({ replid }) => replid === target.info.get('master_replid'));
 }

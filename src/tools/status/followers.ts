@@ -8,7 +8,7 @@ import { type NodeFacts, numberIn } from './node-facts.ts';
 /** A follower counts as lagging from here on. */
 const LAGGING_MS = 10_000;
 
-export interface FollowerFacts {
+export interface ReportedFollower {
   readonly address: string;
   /** The node to which it is connected. */
   readonly node: string;
@@ -25,7 +25,7 @@ export interface FollowerFacts {
   readonly leftOutText: string;
 }
 
-export function followersOf(nodes: readonly Pick<NodeFacts, 'address' | 'info'>[]): FollowerFacts[] {
+export function followersOf(nodes: readonly Pick<NodeFacts, 'address' | 'info'>[]): ReportedFollower[] {
   return nodes.flatMap(({ address: node, info }) =>
     [...info].flatMap(([name, line]) => {
       if (!/^follower\d+$/.test(name)) return [];
@@ -45,14 +45,14 @@ export function followersOf(nodes: readonly Pick<NodeFacts, 'address' | 'info'>[
   );
 }
 
-export function followerLine({ address, node, state, copiedKeys, lagMs, leftOut }: FollowerFacts): string {
+export function followerLine({ address, node, state, copiedKeys, lagMs, leftOut }: ReportedFollower): string {
   const lag = lagMs === null ? 'lag not yet known' : `lag ${lagMs.toLocaleString('en')} ms`;
   const progress = state === 'online' ? `online, ${lag}` : `copying, ${counted(copiedKeys, 'key')} so far`;
   return `follower ${address} at ${node}: ${progress}, ${leftOut === 0 ? 'nothing' : leftOut.toLocaleString('en')} left out`;
 }
 
 /** What the follower lacks. Requires: `leftOut` is above 0. */
-export function leftOutOf({ leftOut, leftOutText }: FollowerFacts): string {
+export function leftOutOf({ leftOut, leftOutText }: ReportedFollower): string {
   return `cannot hold all of ${leftOut === 1 ? '1 key or index' : `${leftOut.toLocaleString('en')} keys or indexes`}: ${leftOutText}`;
 }
 

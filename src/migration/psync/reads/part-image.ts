@@ -13,7 +13,7 @@ import { patchList } from './list-commands.ts';
 import { type PartRequest, Patch } from './patch.ts';
 import { patchStream } from './stream-commands.ts';
 import { patchVectorSet } from './vector-commands.ts';
-import { isInCells, lossOf } from './whole-image.ts';
+import { expiryOf, isInCells, lossOf } from './whole-image.ts';
 
 /** Returns undefined if the follower needs the whole key. Requires: row.live. Throws `Miss` and `DamagedError`. */
 export function partImage(view: View, row: Row, request: PartRequest): KeyImage | undefined {
@@ -22,7 +22,7 @@ export function partImage(view: View, row: Row, request: PartRequest): KeyImage 
   if (!isInCells(row) || row.before.type !== type || row.before.generation > since) return undefined;
   const patch = new Patch(request);
   if (!fill(patch, view, row)) return undefined;
-  const expiresAtMs = Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER);
+  const expiresAtMs = expiryOf(row);
   if (expiresAtMs === 0) patch.add('PERSIST');
   else patch.add('PEXPIREAT', [expiresAtMs]);
   const transaction = new EncodedCommands();

@@ -36,10 +36,14 @@ export function isSmall(view: View, row: Row): boolean {
   return bytes <= SMALL_BYTES;
 }
 
+/** Returns the expiry time of the row, cut to what an image can hold. */
+export function expiryOf(row: Row): number {
+  return Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER);
+}
+
 /** Returns the image without its form and body. */
 export function frontOf(view: View, row: Row, abilities: Abilities): KeyImage {
-  const expiresAtMs = Math.min(row.expiresAtMs, Number.MAX_SAFE_INTEGER);
-  return { ...NO_IMAGE, expiresAtMs, loss: lossOf(view, row, abilities), outline: outlineOf(view, row) };
+  return { ...NO_IMAGE, expiresAtMs: expiryOf(row), loss: lossOf(view, row, abilities), outline: outlineOf(view, row) };
 }
 
 export function wholeImage(view: View, row: Row, abilities: Abilities): KeyImage {
