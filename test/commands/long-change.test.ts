@@ -281,6 +281,27 @@ test('DUMP and RESTORE in turns have the bytes and the errors of those in one go
   }
 });
 
+test('DUMP of a few long values takes turns, also within one value', async () => {
+  const random = new Prng(7);
+  const noise = Uint8Array.from({ length: 2 ** 20 }, () => random.below(256));
+  for (const value of [noise, Buffer.alloc(2 ** 20, 'text')]) {
+    const runner = await filled(false, 'str');
+    await runner.run(0, 'HSET', 'h', 'short', 1, 'long', value, 'last', 2);
+    await runner.run(0, 'RPUSH', 'list', 1, value, 2);
+    for (const [key, read, ...rest] of [
+      ['h', 'HGETALL'],
+      ['list', 'LRANGE', '0', '-1'],
+    ] as const) {
+      const dump = runner.begin(0, 'DUMP', key);
+      assert.ok((await runner.untilDone(dump)) > 10, key);
+      const payload = Buffer.from((await dump) as string, 'latin1');
+      assert.equal(payload.length > value.length, value === noise, 'only a value that gets shorter is compressed');
+      await runner.run(0, 'RESTORE', 'out', 0, payload, 'REPLACE');
+      assert.deepEqual(await runner.run(0, read, 'out', ...rest), await runner.run(0, read, key, ...rest));
+    }
+  }
+});
+
 test('SPOP in turns takes what it answers', async () => {
   for (const count of [1300, 2599, 9999]) {
     const runner = await filled(false, 'sa');

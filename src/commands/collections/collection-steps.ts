@@ -30,10 +30,10 @@ const SLICE_ELEMENTS = 500;
 /** The same for a walk that writes a cell or two per element (keyspace/cells/cells-ahead.ts). */
 export const WRITTEN_ELEMENTS = 250;
 
-/** Like `eachStep`, in slices. */
+/** Like `eachStep`, in slices. If one element takes long, `visit` returns its remaining work. */
 export function* eachStepSliced(
   steps: ElementSteps,
-  visit: (key: Uint8Array, value: Uint8Array) => boolean | void,
+  visit: (key: Uint8Array, value: Uint8Array) => boolean | void | Sliced<void>,
   sliceElements = SLICE_ELEMENTS,
 ): Sliced<void> {
   let seen = 0;
@@ -48,7 +48,9 @@ export function* eachStepSliced(
         else throw thrown;
         continue;
       }
-      if (visit(steps.key, steps.value) === false) return;
+      const outcome = visit(steps.key, steps.value);
+      if (outcome === false) return;
+      if (typeof outcome === 'object') yield* outcome;
       if (++seen % sliceElements === 0 || pacer.isDue) yield* pacer.rest(undefined);
     }
   } finally {

@@ -2,13 +2,18 @@
 
 import { Crc64 } from '../../rdb/crc64.ts';
 import { COMMON } from '../../rdb/format.ts';
-import { RdbWriter } from '../../rdb/writer.ts';
+import { compressLzfPart } from '../../rdb/lzf.ts';
+import { LZF, RdbWriter } from '../../rdb/writer.ts';
+import { sum } from '../../util/arrays.ts';
 import type { Sliced } from '../sliced.ts';
 
 export const CRC_BYTES = 8;
 
 /** Bytes checked or copied in one slice: about a millisecond. */
 export const SLICE_BYTES = 256 * 1024;
+
+/** The bytes that are compressed in one slice, which takes a millisecond or two. */
+export const PART_BYTES = 64 * 1024;
 
 export class SlicedPayload {
   /** Takes the value's next bytes. `cut` replaces it. */
@@ -30,17 +35,37 @@ export class SlicedPayload {
     yield undefined;
   }
 
+  /** Like `out.string`, in slices. `value` must stay valid meanwhile. */
+  *longString(value: Uint8Array): Sliced<void> {
+    const plain: Uint8Array[] = [];
+    const streams: Uint8Array[] = [];
+    for (let at = 0; at < value.length; at += PART_BYTES) {
+      const part = value.subarray(at, at + PART_BYTES);
+      plain.push(part);
+      streams.push(compressLzfPart(part));
+      yield undefined;
+    }
+    const streamLength = sum(streams.map(({ length }) => length));
+    const isCompressed = streamLength < value.length;
+    if (isCompressed) this.out.u8(LZF).length(streamLength);
+    this.out.length(value.length);
+    for (const part of isCompressed ? streams : plain) {
+      this.out.raw(part);
+      yield* this.restIfDue();
+    }
+  }
+
   end({ version } = COMMON): Sliced<Uint8Array> {
     this.out.u8(version & 0xff).u8(version >> 8);
     this.cut();
-    const sum = new Uint8Array(CRC_BYTES);
-    this.crc.write(sum, 0);
-    return joined([...this.parts, sum]);
+    const checksum = new Uint8Array(CRC_BYTES);
+    this.crc.write(checksum, 0);
+    return joined([...this.parts, checksum]);
   }
 }
 
 function* joined(parts: readonly Uint8Array[]): Sliced<Uint8Array> {
-  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  const whole = new Uint8Array(sum(parts.map(({ length }) => length)));
   let at = 0;
   let copied = 0;
   for (const part of parts) {

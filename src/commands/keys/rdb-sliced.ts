@@ -1,11 +1,12 @@
 /**
  * DUMP and RESTORE (key-dump.ts) of large collections in slices: lists, sets, sorted sets, hashes without field
- * deadlines, and the types of families.ts. The payload is the same as that of rdb/payload.ts.
+ * deadlines, and the types of families.ts. The payload is that of rdb/payload.ts, except that a long value is
+ * compressed in parts.
  */
 
 import type { Features } from '../../keyspace/rows/features.ts';
 import { budget } from '../../util/budget.ts';
-import { EMPTY } from '../../util/bytes.ts';
+import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
@@ -44,13 +45,14 @@ const FORMS: ReadonlyMap<RowType, number> = new Map([
   [rowType.SORTED_SET, rdbForm.SORTED_SET],
 ]);
 
-/** Whether a collection can be dumped in slices. Requires: row.live. Throws `Miss`. */
+/** Whether a collection has more than `most` elements or many bytes, and can be dumped in slices. Requires: row.live. Throws `Miss`. */
 export function dumpsSliced(view: View, row: Row, most: number): boolean {
   if (dataTypeOf(row.type) !== undefined) return true;
   if (!FORMS.has(row.type)) return false;
-  const { count, meta } = view.elements(row);
+  const elements = view.elements(row);
   // A list's meta bytes are only its first position; those of other types say something about elements.
-  return count > most && (row.type === rowType.LIST || meta.length === 0);
+  if (row.type !== rowType.LIST && elements.meta.length > 0) return false;
+  return elements.count > most || elements.exceeds(SLICE_BYTES);
 }
 
 /** The payload of a collection. Requires: dumpsSliced. */
@@ -65,19 +67,19 @@ function* dumpElements(view: View, row: Row, payload: SlicedPayload): Sliced<voi
   const { type } = row;
   payload.out.u8(FORMS.get(type) as number).length(elements.count);
   const steps = type === rowType.SORTED_SET ? new SortedSet(elements).walk({}) : elements.walk(ELEMENT);
+  const hasValues = type === rowType.LIST || type === rowType.HASH;
   let seen = 0;
   yield* eachStepSliced(
     steps,
     (key, value) => {
       const { out } = payload;
-      if (type === rowType.LIST) out.string(value);
-      else if (type === rowType.SORTED_SET) out.string(memberOfOrder(key)).double(scoreOfOrder(key));
-      else {
-        out.string(memberOf(key));
-        if (type === rowType.HASH) out.string(value);
-      }
+      if (type === rowType.SORTED_SET) out.string(memberOfOrder(key)).double(scoreOfOrder(key));
+      else if (type !== rowType.LIST) out.string(memberOf(key));
+      if (hasValues && value.length > SLICE_BYTES) return payload.longString(copyOf(value));
+      if (hasValues) out.string(value);
       budget.spend(DUMPED_BYTE_NS * (key.length + value.length));
       if (++seen % DUMPED_ELEMENTS === 0 || out.size >= SLICE_BYTES) payload.cut();
+      return undefined;
     },
     DUMPED_ELEMENTS,
   );

@@ -15,12 +15,10 @@ import type { Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 import { type ByteSource, StreamedBulk } from '../streamed-bulk.ts';
 import { SLICE_BYTES, WindowReader } from '../strings/string-slices.ts';
+import { PART_BYTES } from './rdb-payload.ts';
 
 /** The first byte of a string's payload. */
 const STRING_FORM = 0;
-
-/** The bytes that are compressed in one slice, which takes a millisecond or two. */
-const PART_BYTES = 64 * 1024;
 
 /** The LZF stream of a part that is all zeros. Sparse strings have many, so it is computed only once. */
 let gapStream: Uint8Array | undefined;

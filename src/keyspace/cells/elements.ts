@@ -310,6 +310,13 @@ export class Elements {
     });
   }
 
+  /** Whether the keys and values with tag ELEMENT have more than so many bytes. It reads no further. Throws `Miss`. */
+  exceeds(bytes: number): boolean {
+    let left = bytes;
+    this.each(ELEMENT, {}, (key, value) => (left -= key.length + value.length) >= 0);
+    return left < 0;
+  }
+
   /** Calls `visit` with each element until it returns false. Key and value are valid during the call. Throws `Miss`. */
   each(tag: number, range: TagRange, visit: (key: Bytes, value: Bytes) => boolean | void): void {
     eachStep(this.walk(tag, range), visit);

@@ -4,7 +4,6 @@ import { List } from '../../../commands/collections/list-row.ts';
 import { dataTypeOf } from '../../../commands/families.ts';
 import { valueOfRow } from '../../../commands/keys/rdb-row.ts';
 import { Stream } from '../../../commands/streams/stream-row.ts';
-import { ELEMENT } from '../../../keyspace/cells/elements.ts';
 import { earliestDeadline } from '../../../keyspace/rows/field-deadlines.ts';
 import { hasElements, headFlag, rowType } from '../../../keyspace/rows/head.ts';
 import type { Row } from '../../../keyspace/rows/row.ts';
@@ -31,9 +30,7 @@ export function isSmall(view: View, row: Row): boolean {
   if (!isInCells(row)) return true;
   const elements = view.elements(row);
   if (elements.count > SMALL_ELEMENTS || dataTypeOf(row.type) !== undefined) return false;
-  let bytes = 0;
-  elements.each(ELEMENT, {}, (key, value) => (bytes += key.length + value.length) <= SMALL_BYTES);
-  return bytes <= SMALL_BYTES;
+  return !elements.exceeds(SMALL_BYTES);
 }
 
 /** Returns the expiry time of the row, cut to what an image can hold. */
