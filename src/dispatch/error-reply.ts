@@ -1,13 +1,8 @@
 import { CommandError } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { EngineError, isStorageError } from '../engine/engine-error.ts';
-import type { DiskError, Log } from '../env/env.ts';
+import type { Log } from '../env/env.ts';
 import { refusedWrites } from './refusals.ts';
-
-/** Whether a command failed for the state of the cluster or the disk, and not for a bug. */
-export function isCommandFailure(thrown: unknown): thrown is CommandError | EngineError | DiskError {
-  return thrown instanceof CommandError || isStorageError(thrown);
-}
 
 /** The error reply for what a handler or the store threw. Throws anything else again, which ends the process. */
 export function errorReplyOf(thrown: unknown, log: Log): ErrorReply {

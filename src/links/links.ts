@@ -3,7 +3,7 @@
 import { Lifetime } from '../background/lifetime.ts';
 import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
-import { isCommandFailure } from '../dispatch/error-reply.ts';
+import { isCommandFailure } from '../dispatch/command-failure.ts';
 import { syncStore } from '../engine/store.ts';
 import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';

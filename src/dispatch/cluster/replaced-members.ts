@@ -6,7 +6,7 @@
  * drained, so a listed member may still be a member.
  */
 
-import { isCommandFailure } from '../error-reply.ts';
+import { isCommandFailure } from '../command-failure.ts';
 import type { Env } from '../../env/env.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { Member } from '../../cluster/member.ts';

@@ -8,7 +8,7 @@
 import { RESTORING } from '../../commands/errors-server.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { overTicks } from '../../commands/sliced.ts';
-import { isCommandFailure } from '../error-reply.ts';
+import { isCommandFailure } from '../command-failure.ts';
 import { syncStore } from '../../engine/store.ts';
 import { type Env, monotonicMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';

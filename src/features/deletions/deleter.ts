@@ -7,7 +7,7 @@ import { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { slotOfCursor } from '../../commands/keys/scan-tokens.ts';
 import type { Reply } from '../../commands/reply.ts';
-import { isCommandFailure } from '../../dispatch/error-reply.ts';
+import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import { monotonicMs } from '../../env/env.ts';
 import type { Client } from '../../dispatch/client.ts';
 import { READ_ONLY } from '../../dispatch/following.ts';

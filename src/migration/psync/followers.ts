@@ -11,7 +11,7 @@ import type {
   Greeting,
   StreamOffset,
 } from '../../dispatch/follower-control.ts';
-import { isCommandFailure } from '../../dispatch/error-reply.ts';
+import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import type { TlsIdentity } from '../../env/env.ts';
 import type { FeedDeps } from '../../features/change-feed/feed.ts';
 import type { Jobs } from '../../util/jobs.ts';

@@ -9,7 +9,7 @@ import { enableFeature } from '../../commands/features.ts';
 import { throwIfError } from '../../dispatch/own-commands.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { SharedValue } from '../../dispatch/shared/shared-value.ts';
-import { isCommandFailure } from '../../dispatch/error-reply.ts';
+import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { FOLLOWERS_POLICY, hasFollowers, withoutFollowers } from '../../schema/policy.ts';
 import type { Losses } from './follower-keys.ts';

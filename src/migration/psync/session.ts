@@ -9,7 +9,7 @@ import type { HostPort } from '../../config/cluster-options.ts';
 import { mayReadAll } from '../../dispatch/acl/key-access.ts';
 import type { Client } from '../../dispatch/client.ts';
 import type { FollowerCounts, FollowerFacts, StreamOffset } from '../../dispatch/follower-control.ts';
-import { isCommandFailure } from '../../dispatch/error-reply.ts';
+import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import { messageOf, monotonicMs } from '../../env/env.ts';
 import type { FeedDeps } from '../../features/change-feed/feed.ts';
 import { FOLLOWER_SCOPE, type LogPlace, LogReader, LostPlace } from '../../features/change-feed/log-reader.ts';

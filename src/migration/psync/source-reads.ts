@@ -8,7 +8,7 @@ import { StreamedBulk } from '../../commands/streamed-bulk.ts';
 import { Client } from '../../dispatch/client.ts';
 import { NO_CONNECTION } from '../../dispatch/no-connection.ts';
 import { runAtQuorum, scanPrefix } from '../../dispatch/own-commands.ts';
-import { isCommandFailure } from '../../dispatch/error-reply.ts';
+import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import { messageOf, monotonicMs } from '../../env/env.ts';
 import { bulkOf, ChosenReads, type ChosenReadsDeps } from '../../features/change-feed/chosen-reads.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
