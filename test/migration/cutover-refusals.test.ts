@@ -21,7 +21,10 @@ describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {
     assert.equal(await ask(master, 'SET', 'k', 1), 'OK');
 
     await follow(kvorum, redis);
+    await ask(kvorum, 'CONFIG', 'SET', 'preserve-downgrade', 'yes');
+    assertRefused(await cutover(redis, kvorum, '--follow-back'), /cannot follow the target: preserve-downgrade/);
     await ask(redis, 'ACL', 'SETUSER', 'default', '-replicaof');
+    await ask(kvorum, 'CONFIG', 'SET', 'preserve-downgrade', 'no');
     assertRefused(await cutover(redis, kvorum, '--follow-back'), /cannot follow the target: .*NOPERM.*replicaof/);
     await ask(redis, 'CONFIG', 'SET', 'masterauth', 'old');
     await ask(redis, 'ACL', 'SETUSER', 'default', '+replicaof', '-config|set');

@@ -153,7 +153,7 @@ class Cutover {
     const before = await this.goal();
     this.checkPair(before, servers);
     if (this.isFromKvorum) checkClosable(servers, before.masters, closeWith);
-    await this.followBack?.check();
+    await this.followBack?.check(this.target);
     await this.nearlyCatchUp();
     await this.checkLeftOut();
     print(`${this.target.address} follows ${this.gates.map(({ connection }) => connection.address).join(', ')}`);

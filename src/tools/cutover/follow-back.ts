@@ -9,7 +9,7 @@ import { formatHostPort } from '../../config/cluster-options.ts';
 import { type Env, messageOf, monotonicMs, sleep } from '../../env/env.ts';
 import { mastersOf } from '../../migration/follow/source-shards.ts';
 import type { ServerAddress } from '../../migration/remote-server.ts';
-import { NodeConnection } from '../backup/node-connection.ts';
+import { NodeConnection, NodeError } from '../backup/node-connection.ts';
 import { fieldsIn, numberIn } from '../status/node-facts.ts';
 import type { Info } from './backlog.ts';
 
@@ -37,7 +37,7 @@ export class FollowBack {
   }
 
   /** Rejects if the source could not follow the target. Changes nothing. */
-  async check(): Promise<void> {
+  async check(target: NodeConnection): Promise<void> {
     try {
       const info = await this.info();
       this.isKvorum = info.has('kvorum_version');
@@ -47,6 +47,7 @@ export class FollowBack {
         );
       }
       await (this.isKvorum ? this.checkKvorum(info) : this.checkRedis(info));
+      if (!this.isKvorum && (await refusesFollowers(target))) throw new Error('preserve-downgrade is set there');
       if (info.get('role') !== 'master' || info.has('following_node')) throw new Error('it follows another server');
       // At a master this only shows whether the command is allowed.
       await this.connection.read('REPLICAOF', 'NO', 'ONE');
@@ -122,9 +123,25 @@ export class FollowBack {
     return fieldsIn(String(await this.connection.read('INFO')));
   }
 
-  private async setting(name: string): Promise<string | undefined> {
-    const reply = await this.connection.read('CONFIG', 'GET', name);
-    return Array.isArray(reply) && reply.length === 2 ? String(reply[1]) : undefined;
+  private setting(name: string): Promise<string | undefined> {
+    return settingAt(this.connection, name);
+  }
+}
+
+async function settingAt(connection: NodeConnection, name: string): Promise<string | undefined> {
+  const reply = await connection.read('CONFIG', 'GET', name);
+  return Array.isArray(reply) && reply.length === 2 ? String(reply[1]) : undefined;
+}
+
+/** Whether the target is known to refuse the feature that its first follower switches on. Its user need not have CONFIG. */
+async function refusesFollowers(target: NodeConnection): Promise<boolean> {
+  const features = fieldsIn(String(await target.read('INFO'))).get('stored_features');
+  if (features === undefined || features.split(',').includes('followers')) return false;
+  try {
+    return (await settingAt(target, 'preserve-downgrade')) === 'yes';
+  } catch (error) {
+    if (error instanceof NodeError && error.isAnswer) return false;
+    throw error;
   }
 }
 
