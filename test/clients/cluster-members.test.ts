@@ -90,6 +90,7 @@ test('a node that is not let in yet sends cluster-aware clients on to the next, 
     for (const words of [['CLUSTER', 'SLOTS'], ['CLUSTER', 'SHARDS'], ['KV.MEMBERS'], ['GET', 'k']]) {
       assert.match(textOf(await client.call(...words)), /CLUSTERDOWN this node has not joined/, words.join(' '));
     }
+    assert.match(textOf(await client.call('KV.CHANGES', 'START')), /TRYAGAIN this node does not have/);
     assert.match(String(await client.call('CLUSTER', 'NODES')), / connected\n$/);
     assert.match(String(await client.call('CLUSTER', 'INFO')), /cluster_state:fail\r\ncluster_slots_assigned:0\r\n/);
   } finally {

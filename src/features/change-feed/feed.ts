@@ -57,6 +57,8 @@ export class Feed {
 
   async start(scope: Scope, withCopy: boolean): Promise<FeedCursor> {
     const logs = new LogReader(this.deps, scope);
+    // A node that is joining has no policies yet, and must not report that the feed is off.
+    logs.roster();
     this.checkPolicy(scope);
     const place = await logs.start();
     await this.syncIfAlone();

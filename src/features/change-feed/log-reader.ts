@@ -102,7 +102,8 @@ export class LogReader {
     return witnessesAfter(before, roster, await this.read(roster, before, () => NEVER, 0));
   }
 
-  private roster(): Roster {
+  /** Throws a `CommandError` while this node is joining its cluster. */
+  roster(): Roster {
     const roster = this.deps.roster();
     if (roster === undefined) throw new CommandError(OLD_TOPOLOGY);
     return roster;
