@@ -3,7 +3,7 @@
  * with the collection. The receiving side is row-copies.ts.
  *
  * ```
- * open ─▶ this replica has the wanted version or a newer one, or an upload that stands in for it (uploads.ts)
+ * open ─▶ this replica has the wanted version or a newer one, or an unchanged upload that stands in for it (uploads.ts)
  *           ─▶ if the peer has missed only a few deltas, it gets those; releases without DELTAS rely on that
  *           ─▶ otherwise a cursor is opened on a snapshot of the elements
  * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
@@ -32,6 +32,7 @@ import type { PackedElement } from '../../keyspace/cells/element-steps.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import {
   compareVersions,
+  equalVersions,
   readVersion,
   type Version,
   VERSION_BYTES,
@@ -40,9 +41,10 @@ import {
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { bytesOf, type DeltaLog, MAX_CHANGES, MAX_CHANGES_BYTES } from './delta-log.ts';
 import type { ReplicaRows } from './replica-rows.ts';
-import type { Uploads } from './uploads.ts';
+import type { CompleteUpload, Uploads } from './uploads.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
-import { decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { INSTALLED } from '../../keyspace/state/row-lock.ts';
+import { decodeRowState, isDelta, isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { Failed, method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -215,9 +217,10 @@ export class CopySource {
     const { rows, deltas, uploads } = this.deps;
     while (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) await rows.fetch(row);
     if (!this.deps.isThere(slotOfRow(row))) return new Failed('this node is not a replica of the key');
-    const upload = uploads?.at(row, wanted);
-    if (upload !== undefined) return await this.openElements(row, { ...upload, version: wanted, sequence: 0 });
     const { held: version, sequence, stateRead: state } = rows;
+    const upload = uploads?.at(row, wanted);
+    if (upload !== undefined && isUnchanged(upload, version, state))
+      return await this.openElements(row, { ...upload, version: wanted, sequence: 0 });
     const generation = isDelta(state) ? decodeRowState(state).cells?.generation : undefined;
     if (state === undefined || generation === undefined) return new Failed('the key is not a large collection');
     if (compareVersions(version, wanted) < 0) return new Failed('this replica has only an older version of the key');
@@ -305,6 +308,17 @@ export class CopySource {
     shown.idle.cancel();
     shown.steps.close();
   }
+}
+
+/**
+ * Whether the cells of an upload are known to be as they were uploaded, given the row's version and state on this replica.
+ * An upload is kept for a while after its transaction has unlocked the row, and later writes change the same cells.
+ */
+function isUnchanged({ id, generation }: CompleteUpload, version: Version, state: Uint8Array | undefined): boolean {
+  if (state === undefined || compareVersions(version, id) < 0) return true;
+  const lock = isLockedState(state) ? lockOfState(state) : undefined;
+  if (lock === undefined || !equalVersions(lock.id, id)) return false;
+  return lock.deadlineMs !== INSTALLED || decodeRowState(state).cells?.generation === generation;
 }
 
 export const COPY = method({

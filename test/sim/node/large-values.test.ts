@@ -1,6 +1,11 @@
 /** Values that are too large for one message (docs/design/large-values.md), with limits so low that 10 kB is large. */
 
 import assert from 'node:assert/strict';
+import { compareVersions, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import { decodeOpened } from '../../../src/repl/replica/copy-source.ts';
+import { storedUploads } from '../../../src/repl/replica/uploads.ts';
+import { must } from '../../../src/util/assert.ts';
+import { clusterOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { KEY, largeValue, stageForUploads, uploadsAt } from './upload-schedules.ts';
@@ -31,5 +36,23 @@ scenario('a node that is no replica writes and reads large values while a replic
     assert.ok(tries < 100, 'the replica that was down gets the value');
     await stage.loop.advance(100);
   }
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('a replica does not pass on cells as an upload once a later write has changed them', async (seed) => {
+  const { stage, replicas, stranger } = await stageForUploads(seed);
+  const { loop, machines } = stage;
+  const source = must(machines[replicas[0] as number]?.node, 'it serves');
+  await stage.until(() => machines.every((each) => uploadsAt(each) === 0), 'earlier uploads are released', 100);
+  assert.equal(await stage.ask(stranger, 'SET', KEY, largeValue('a')), '+OK');
+  assert.equal(await stage.ask(stranger, 'KV.WITH', 'ALL', 'SETRANGE', KEY, '0', '!'), ':10000');
+  const uploads = await loop.settle(storedUploads(source.server.keyspace.store));
+  const { row, id } = must(uploads[0], 'the upload is still kept');
+
+  const request = { kind: 'open', row, version: id, have: ZERO_VERSION } as const;
+  const answer = await loop.settle(must(clusterOf(source), 'a node of a cluster').replica.source.answer(request));
+  assert.ok(answer instanceof Uint8Array);
+  const opened = decodeOpened(answer);
+  assert.ok('copy' in opened && compareVersions(opened.version, id) > 0, 'the copy has the version of its cells');
   assert.deepEqual(stage.violations, []);
 });
