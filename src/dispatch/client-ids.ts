@@ -11,15 +11,18 @@ const FIRST_TICK_MS = Date.UTC(2020, 0);
 export class ClientIds {
   private count = 0;
   private tick = FIRST_TICK;
+  private member = 0;
 
   ofMachine(shard: number | undefined): number {
     this.count++;
     return shard === undefined ? this.count : this.count * MAX_SHARDS + shard;
   }
 
+  /** A node that was removed has the number 0. It keeps its former one here, since several such nodes may still serve. */
   ofCluster(member: number, wallMs: number): number {
+    if (member !== 0) this.member = member;
     this.tick = Math.max(this.tick + 1, FIRST_TICK + Math.floor(wallMs - FIRST_TICK_MS));
-    return this.tick * MEMBER_NUMBERS + (member % MEMBER_NUMBERS);
+    return this.tick * MEMBER_NUMBERS + (this.member % MEMBER_NUMBERS);
   }
 }
 
