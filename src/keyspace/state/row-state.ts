@@ -41,7 +41,7 @@ import {
 } from '../rows/head.ts';
 import { readStamp, writeStamp } from '../rows/row-key.ts';
 import { LOCK_BYTES, readLock, type RowLock, writeLock } from './row-lock.ts';
-import { type Version, ZERO_VERSION } from '../versions/version.ts';
+import { equalVersions, type Version, ZERO_VERSION } from '../versions/version.ts';
 
 const FORMAT = 1;
 const EXPIRES = 1;
@@ -255,6 +255,11 @@ export function hasCausalHistory(state: Uint8Array | undefined): boolean {
 /** Whether the row is locked by a transaction. */
 export function isLockedState(state: Uint8Array | undefined): state is Uint8Array {
   return state !== undefined && ((state[2] as number) & LOCKED) !== 0;
+}
+
+/** Whether the row is locked by the transaction `id`. */
+export function isLockedBy(state: Uint8Array | undefined, id: Version): boolean {
+  return isLockedState(state) && equalVersions(lockOfState(state).id, id);
 }
 
 /** Whether the bytes are a delta (row-delta.ts). */

@@ -3,7 +3,7 @@
  * with the collection. The receiving side is row-copies.ts.
  *
  * ```
- * open ─▶ this replica has the wanted version or a newer one, or an unchanged upload that stands in for it (uploads.ts)
+ * open ─▶ this replica needs the wanted version, a newer one, or the unchanged upload with that id (uploads.ts)
  *           ─▶ if the peer has missed only a few deltas, it gets those; releases without DELTAS rely on that
  *           ─▶ otherwise a cursor is opened on a snapshot of the elements
  * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
@@ -32,7 +32,6 @@ import type { PackedElement } from '../../keyspace/cells/element-steps.ts';
 import { isRowName, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import {
   compareVersions,
-  equalVersions,
   readVersion,
   type Version,
   VERSION_BYTES,
@@ -44,7 +43,7 @@ import type { ReplicaRows } from './replica-rows.ts';
 import type { CompleteUpload, Uploads } from './uploads.ts';
 import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { INSTALLED } from '../../keyspace/state/row-lock.ts';
-import { decodeRowState, isDelta, isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
+import { decodeRowState, isDelta, isLockedBy, lockOfState } from '../../keyspace/state/row-state.ts';
 import { priority } from '../../cluster/frame.ts';
 import { Failed, method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -316,9 +315,8 @@ export class CopySource {
  */
 function isUnchanged({ id, generation }: CompleteUpload, version: Version, state: Uint8Array | undefined): boolean {
   if (state === undefined || compareVersions(version, id) < 0) return true;
-  const lock = isLockedState(state) ? lockOfState(state) : undefined;
-  if (lock === undefined || !equalVersions(lock.id, id)) return false;
-  return lock.deadlineMs !== INSTALLED || decodeRowState(state).cells?.generation === generation;
+  if (!isLockedBy(state, id)) return false;
+  return lockOfState(state).deadlineMs !== INSTALLED || decodeRowState(state).cells?.generation === generation;
 }
 
 export const COPY = method({

@@ -15,7 +15,7 @@ import {
 import type { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { type RowName, wireRowName } from '../../keyspace/rows/row-name.ts';
-import { isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
+import { isLockedBy } from '../../keyspace/state/row-state.ts';
 import { wireVersion } from '../../keyspace/versions/version-codec.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -84,7 +84,7 @@ export async function answerCells(
   if (present === undefined) return new Failed('this node has no large collection under the key');
   const { version, value, cells } = present;
   try {
-    const hasLock = isLockedState(value) && equalVersions(lockOfState(value).id, id);
+    const hasLock = isLockedBy(value, id);
     if (id.stamp === 0 ? !equalVersions(version, lockedAt) : !hasLock || compareVersions(version, lockedAt) < 0)
       return new Failed("this replica's copy has another version or lock");
     const answers = await answerAll(cells, questions, rest);
