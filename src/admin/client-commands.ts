@@ -4,6 +4,7 @@ import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { killClients, listClients } from './client-kill.ts';
 import { clientLine, redirectOf } from '../dispatch/client-list.ts';
+import { CLOSING_PAUSE_MS } from '../schema/closing-pause.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
 import { BAD_CLIENT_NAME, clientName } from './connection.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -49,7 +50,7 @@ function announce(_view: View, args: Args, { client }: ServerContext): Reply {
   return OK;
 }
 
-function pause(_view: View, args: Args, { server }: ServerContext): Reply {
+function pause(_view: View, args: Args, { server }: ServerContext): Reply | Promise<Reply> {
   const timeoutMs = integerOf(
     args,
     2,
@@ -61,13 +62,14 @@ function pause(_view: View, args: Args, { server }: ServerContext): Reply {
   if (args.count > 4) throw wrongSubcommand(args);
   const mode = args.count === 4 ? args.upper(3) : 'ALL';
   if (mode !== 'ALL' && mode !== 'WRITE') throw new CommandError('ERR CLIENT PAUSE mode must be WRITE or ALL');
+  if (mode === 'WRITE' && timeoutMs === CLOSING_PAUSE_MS) return server.closure.begin().then(() => OK);
   server.pause.begin(mode === 'ALL' ? 'all' : 'write', server.env.clock.wallMs() + timeoutMs);
   return OK;
 }
 
-function unpause(_view: View, _args: Args, { server }: ServerContext): Reply {
+function unpause(_view: View, _args: Args, { server }: ServerContext): Reply | Promise<Reply> {
   server.pause.end();
-  return OK;
+  return server.closure.end()?.then(() => OK) ?? OK;
 }
 
 function reply(_view: View, args: Args, { client }: ServerContext): Reply {

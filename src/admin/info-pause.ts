@@ -9,7 +9,9 @@ import type { Server } from '../dispatch/server-state.ts';
 import type { InfoFields } from './info-format.ts';
 
 export function pauseFields(server: Server): InfoFields {
-  const { asked, untilMs } = server.pause;
+  const { pause } = server;
+  const asked = pause.asked === 'none' && pause.closedUntilMs > 0 ? 'write' : pause.asked;
+  const untilMs = pause.closedUntilMs || pause.untilMs;
   const isPaused = asked !== 'none';
   return [
     ['paused_actions', asked],

@@ -1,9 +1,9 @@
 /**
  * Commands of clients wait until a pause is over: all commands or only writes, by CLIENT PAUSE; or writes for a moment,
- * while a backup fixes what it will contain (`hold`). Each ends by itself, and neither shortens the other.
+ * while a backup fixes what it will contain (`hold`); or writes for good, after a cut-over (closure.ts). The first two end
+ * by themselves, and none shortens another.
  *
- * Invariant: `mode` is `none` once the time of both is over and a timer or `end` has run; all waiters were released
- * then.
+ * Invariant: `mode` is `none` once all are over and a timer or `end` has run; all waiters were released then.
  */
 
 import type { Env, Timer } from '../env/env.ts';
@@ -15,6 +15,10 @@ export class Pause {
   /** What CLIENT PAUSE asked for. */
   asked: PauseMode = 'none';
   untilMs = 0;
+  /** 0 unless a cut-over has closed the node. */
+  closedUntilMs = 0;
+  /** The node stops, so a pause that is on will never end. Nothing waits for it, and what it holds back must not run. */
+  isFinal = false;
   private readonly env: Env;
   private timer: Timer | undefined = undefined;
   private holdTimer: Timer | undefined = undefined;
@@ -45,6 +49,19 @@ export class Pause {
     this.judge();
   }
 
+  closeUntil(untilMs: number): void {
+    this.closedUntilMs = untilMs;
+    this.judge();
+  }
+
+  /** Called when the node stops. */
+  makeFinal(): void {
+    this.timer?.cancel();
+    this.release();
+    this.isFinal = true;
+    this.wake();
+  }
+
   /** Holds back writes for `ms` milliseconds from now at most. */
   hold(ms: number): void {
     this.holdTimer?.cancel();
@@ -61,9 +78,9 @@ export class Pause {
     return wasHeld;
   }
 
-  /** Settles when the pause is over. */
+  /** Settles when the pause is over, or final. */
   over(): Promise<void> {
-    if (this.mode === 'none') return Promise.resolve();
+    if (this.mode === 'none' || this.isFinal) return Promise.resolve();
     return new Promise((resolve) => this.waiters.push(resolve));
   }
 
@@ -73,9 +90,13 @@ export class Pause {
 
   private judge(): void {
     const before = this.mode;
-    this.mode = this.asked === 'none' && this.holdTimer !== undefined ? 'write' : this.asked;
+    const holdsWrites = this.holdTimer !== undefined || this.closedUntilMs > 0;
+    this.mode = this.asked === 'none' && holdsWrites ? 'write' : this.asked;
     // Waiting commands check again, since a pause of all commands may have become one of writes.
-    if (this.mode === before || before === 'none') return;
+    if (this.mode !== before && before !== 'none') this.wake();
+  }
+
+  private wake(): void {
     const { waiters } = this;
     this.waiters = [];
     for (const release of waiters) release();

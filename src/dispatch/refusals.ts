@@ -60,6 +60,7 @@ export class Refusals {
 
   /** Like `of`, for a command that has passed it and then waited. */
   afterWait(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
+    if (client.isPaused) return new ErrorReply('ERR the node is shutting down');
     return this.ofUser(client, command, args) ?? this.ofState(client, command, args);
   }
 

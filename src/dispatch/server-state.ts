@@ -23,6 +23,7 @@ import { MonitorFeed } from './observe/monitor-feed.ts';
 import { NotifyFeed } from './pubsub/notify-feed.ts';
 import type { CommandObserver } from './observe/observer.ts';
 import { type MemoryPlan, planMemory } from '../config/memory-budget.ts';
+import { Closure } from './closure.ts';
 import { Pause } from './pause.ts';
 import { PubSubFeed } from './pubsub/pubsub-feed.ts';
 import { RenamedCommands } from './renamed-commands.ts';
@@ -82,6 +83,7 @@ export class Server extends NodeServices {
   readonly functions: FunctionLibraries = new FunctionLibraries(() => this.scripts.lua);
   readonly shared: SharedValues;
   readonly pause: Pause;
+  readonly closure: Closure;
   /** 40 hex digits, new with each start. */
   readonly runId: string;
   /** 40 hex digits: the name of this node for CLUSTER MYID. */
@@ -91,7 +93,11 @@ export class Server extends NodeServices {
   /** Version of Kvorum, as in package.json. */
   readonly version: string;
   /** When following begins, blocked clients are released: they would take the source's elements. */
-  readonly following = new Following(this.hooks, () => this.blocked.unblockAll());
+  readonly following = new Following(this.hooks, () => {
+    this.blocked.unblockAll();
+    // A replica refuses the writes of clients anyway, and must apply those of its source.
+    void this.closure.end();
+  });
   readonly countCache: CountCache = new CountCache(this);
   /** All rows of the command table, in its order; set once the table is complete. */
   commands: readonly AnyCommand[] = [];
@@ -124,7 +130,7 @@ export class Server extends NodeServices {
     values?: DurableValues;
   }) {
     super(options.keyspace.hooks);
-    const { env } = options;
+    const { env, values = new PassingValues() } = options;
     this.env = env;
     this.waits = new RequestWaits(env.clock);
     this.keyspace = options.keyspace;
@@ -138,6 +144,7 @@ export class Server extends NodeServices {
     this.wallClockUs = new WallClockUs(env.clock);
     this.shared = new SharedValues({ env, keyspace: this.keyspace, isRestoring: () => this.restore?.isOn === true });
     this.pause = new Pause(env);
+    this.closure = new Closure(env, this.pause, values);
     this.hotKeys = new HotKeys(env);
     this.saves = new Saves({
       env,
@@ -150,7 +157,7 @@ export class Server extends NodeServices {
         return topology === undefined || countSlots(topology.slots, ({ current }) => !current.includes(self)) === 0;
       },
     });
-    this.localPolicies = new LocalPolicies(this.keyspace, options.values ?? new PassingValues());
+    this.localPolicies = new LocalPolicies(this.keyspace, values);
     this.scanTokens = new ScanTokens(env.random.next(), undefined, () => this.peers);
     this.settings = { databases: this.config.get('databases'), maxBulkBytes: this.config.get('proto-max-bulk-len') };
     this.observer = new ServerObserver(this);

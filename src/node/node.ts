@@ -98,6 +98,7 @@ export class Node {
     const env = { ...options.env, jobs: this.jobs };
     const server = new Server({ env, keyspace, config, machine, version, nodeId: identity.nodeId, values: engine });
     applyMemoryPlan(server);
+    server.closure.resume();
     // This fails the start if two modules have taken the same number.
     nameMessageCauses(methodTable(modules));
     this.options = options;
@@ -238,8 +239,9 @@ export class Node {
   private async closeFront(graceMs: number): Promise<void> {
     this.modules.retire();
     this.server.isClosing = true;
-    this.server.pause.end();
-    this.server.pause.release();
+    this.server.pause.makeFinal();
+    // A blocked pop is a write too.
+    if (this.server.pause.mode !== 'none') this.server.blocked.closeAll();
     this.listeners.close();
     // Scripts may run while the node drains, but an endless one must not hold it up.
     const { busy, env } = this.server;

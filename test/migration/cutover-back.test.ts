@@ -12,18 +12,19 @@ import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
 import { trusted } from '../support/tls-identity.ts';
 import { until } from '../support/until.ts';
-import { cutover, followerAt, keepCounting, kvorumTool, ownedCluster, startCutover } from './cutover-support.ts';
-import { ask, askAll, type At, follow, infoOf, owned, startSource, untilField } from './replication-support.ts';
+import {
+  cutover,
+  followerAt,
+  keepCounting,
+  kvorumTool,
+  ownedCluster,
+  startCutover,
+  untilBlocked,
+} from './cutover-support.ts';
+import { ask, askAll, follow, infoOf, owned, startSource, untilField } from './replication-support.ts';
 
 function startPair(context: TestContext, flags: string[] = []): Promise<[redis: ServerProcess, kvorum: ServerProcess]> {
   return Promise.all([owned(context, startSource()), owned(context, startKvorum({ flags }))]);
-}
-
-function untilBlocked(server: At, clients: number): Promise<void> {
-  return until(
-    `${clients} clients wait`,
-    async () => (await infoOf(server, 'clients'))['blocked_clients'] === String(clients),
-  );
 }
 
 describe('kvorum cutover', { ...needs('redis-server'), concurrency: 2 }, () => {

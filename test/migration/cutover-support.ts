@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterOptions, type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 import { ask, type At, infoOf } from './replication-support.ts';
 
 const TIMEOUT_MS = 180_000;
@@ -61,6 +62,13 @@ export function assertRefused(output: string, reason: RegExp): void {
 /** The line of INFO about the node's first follower; empty if it has none. */
 export async function followerAt(node: At): Promise<string> {
   return (await infoOf(node))['follower0'] ?? '';
+}
+
+export function untilBlocked(server: At, clients: number): Promise<void> {
+  return until(
+    `${clients} clients wait`,
+    async () => (await infoOf(server, 'clients'))['blocked_clients'] === String(clients),
+  );
 }
 
 /** Increments the key until the server refuses. Returns the last value that it acknowledged. */

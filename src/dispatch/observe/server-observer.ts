@@ -223,11 +223,19 @@ export class ServerObserver implements CommandObserver {
     this.server.monitors.show(client, args, this.server.wallClockUs.now());
   }
 
-  /** Waits while a pause applies to this command. */
+  /** Waits while a pause applies to this command. If the node stops first, `isPaused` stays set, and the command is refused. */
   private async afterPause(client: Client, command: AnyCommand, args: Args): Promise<void> {
     const { server } = this;
     client.isPaused = true;
-    while (server.pause.mode !== 'none' && mustPause(server, client, command, args)) await server.pause.over();
+    while (server.pause.mode !== 'none' && mustPause(server, client, command, args)) {
+      if (!server.pause.isFinal) await server.pause.over();
+      // What was received from the source of REPLICAOF is applied, so that the next run can resume its stream.
+      else if (client.isSource) break;
+      else {
+        client.connection.hangUp?.();
+        return;
+      }
+    }
     client.isPaused = false;
   }
 

@@ -4,6 +4,7 @@
  */
 
 import keySlot from 'cluster-key-slot';
+import { CLOSING_PAUSE_MS } from '../../schema/closing-pause.ts';
 import type { ClusterShard } from '../../migration/follow/source-shards.ts';
 import type { BytesAnswer } from '../ask-server.ts';
 import { NodeError, type NodeConnection } from '../backup/node-connection.ts';
@@ -21,9 +22,6 @@ const CLOSED_REPLICAS = 1_000_000;
 
 /** Servers before Redis 5 know only the second name. */
 const SETTING_NAMES = ['min-replicas-to-write', 'min-slaves-to-write'];
-
-/** Ten years: CLIENT PAUSE cannot be given without an end. */
-const PAUSE_MS = 10 * 365 * 24 * 3_600_000;
 
 /** Enough to find a key in any one slot. */
 const PROBE_KEYS = 300_000;
@@ -56,7 +54,7 @@ export class WriteGate {
     }
     if (method !== 'min-replicas') {
       this.sent = 'pause';
-      const reply = await this.ask('CLIENT', 'PAUSE', String(PAUSE_MS), 'WRITE');
+      const reply = await this.ask('CLIENT', 'PAUSE', String(CLOSING_PAUSE_MS), 'WRITE');
       if (!(reply instanceof NodeError)) return 'writes wait (CLIENT PAUSE)';
       this.sent = undefined;
       reasons.push(reply.message);
