@@ -70,7 +70,7 @@ export interface Relayed {
 export const RELAY = method({
   name: 'RELAY',
   number: busMethod.RELAY,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'detours',
   route: 'member → a third member',
   purpose: 'pass bytes on to a member that cannot be reached directly',
@@ -88,7 +88,7 @@ export const RELAY = method({
 export const RELAYED = method({
   name: 'RELAYED',
   number: busMethod.RELAYED,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'detours',
   route: 'relay → member',
   purpose: 'deliver the bytes of a RELAY',

@@ -93,23 +93,23 @@ const FIRST_RELEASE = {
   /** Records an edge for every write, and answers PASS_STAMP, so that writes can be hedged: repl/forwarding/. */
   hedging: 'c29f7863',
   /** Answers RELAY and RELAYED, and lets a connection move to another carrier: cluster/bus-detours.ts. */
-  detours: 'next',
+  detours: 'faebcdce',
   /** Lets other members list, watch and control its clients: features/one-server/. */
-  'one-server': 'next',
+  'one-server': 'faebcdce',
   /** Reads the keyspace events of overwrites, and those with fields: routing/pipeline/batch-events.ts. */
-  'field-events': 'next',
+  'field-events': 'faebcdce',
   /** Answers SENTINEL_MASTER, and gossips its `sentinel-port`: features/sentinel/. */
-  'sentinel-master': 'next',
+  'sentinel-master': 'faebcdce',
   /** Takes FOOTPRINTS: features/gathering/. */
-  gathering: 'next',
+  gathering: 'faebcdce',
   /** Answers DELTAS: repl/replica/delta-source.ts. */
-  corrections: 'next',
+  corrections: 'faebcdce',
   /** Relays commands to a leaseholder, and runs those of others: routing/relay/. */
-  parcels: 'next',
+  parcels: 'faebcdce',
   /** Places slots by the scatter width that the topology stores: cluster/scatter.ts. */
-  'scatter-width': 'next',
+  'scatter-width': 'faebcdce',
   /** Records the changes that followers need, and runs KV.FOLLOWERREAD: migration/psync/. */
-  followers: 'next',
+  followers: 'faebcdce',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

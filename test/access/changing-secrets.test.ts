@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LAST_RELEASE, releasedMain } from '../released/release.ts';
+import { releasedMain } from '../released/release.ts';
 import { CheckedLoad } from '../support/checked-load.ts';
 import { ClusterProcess } from '../support/cluster-process.ts';
 import { long } from '../support/long-tests.ts';
@@ -63,12 +63,12 @@ test('a previous password counts beside the present one, and only then', async (
 
 const skip = long().skip || needs('git history').skip;
 
-test('secrets change under load, with shards and beside the last release', { skip }, async (context) => {
+test('secrets change under load, with shards and beside release 0.5', { skip }, async (context) => {
   const cluster = new ClusterProcess([], {
     each: async (i) => ({
       file: fileWith(i < 3 ? OLD : NEW),
       ...(i === 1 && { port: await freePorts(2), flags: ['--shards', '2'] }),
-      ...(i === 2 && { main: releasedMain(LAST_RELEASE) }),
+      ...(i === 2 && { main: releasedMain('c29f7863') }),
     }),
   });
   context.after(() => cluster.destroy());

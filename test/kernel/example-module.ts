@@ -42,7 +42,7 @@ export const peakModule = defineModule({
       name: 'kv.peaks',
       arity: 1,
       flags: ADMIN,
-      since: '0.6.0',
+      since: '0.7.0',
       summary: 'Returns the highest number of clients of each reachable node.',
       run: () => parts().peaks(),
     }),
@@ -51,7 +51,7 @@ export const peakModule = defineModule({
       arity: 2,
       syntax: 'clients',
       flags: ADMIN,
-      since: '0.6.0',
+      since: '0.7.0',
       summary: 'Sets above how many clients the nodes log a warning.',
       async run(_view, args) {
         const clients = Number(int64Of(args, 1));

@@ -19,18 +19,21 @@ const NAMES = Object.keys(SCENARIOS) as (keyof typeof SCENARIOS)[];
 
 const HELP = `npm run suite -- kubernetes [options]
   --only LIST    of ${NAMES.join()} (default all)
+  --release NAME the release that "upgrade" begins with: c29f7863 or a later one (default ${LAST_RELEASE})
   --program DIR  what packaging/stage.sh has built from this checkout (default: builds it)
 It needs root, iptables, and conda-forge's kubernetes-server, kubernetes-client, kubernetes-helm, etcd and coredns on PATH.`;
 
 const LOGS = `${ROOT}.check/logs/kubernetes`;
 const WATCH_MS = 100;
 
-const { values } = commandLine(HELP, { options: { only: { type: 'string' }, program: { type: 'string' } } });
+const { values } = commandLine(HELP, {
+  options: { only: { type: 'string' }, release: { type: 'string' }, program: { type: 'string' } },
+});
 const chosen = NAMES.filter((name) => listOf(values.only, NAMES).includes(name));
 if (chosen.includes('restore') && !chosen.includes('backup')) refuse('restore needs backup');
 
 // Building needs the registry, which the namespaces do not reach.
-const released = builtRelease(LAST_RELEASE);
+const released = builtRelease(values.release ?? LAST_RELEASE);
 const program = values.program ?? scratch();
 if (values.program === undefined) {
   execFileSync('sh', [`${ROOT}packaging/stage.sh`, program], { stdio: 'inherit' });
@@ -75,6 +78,6 @@ async function play(name: string, { run, isOutage = false }: Scenario): Promise<
   }
 }
 
-await play('install', { run: chosen.includes('upgrade') ? installReleased : install });
+await play('install', { run: chosen.includes('upgrade') ? () => installReleased(release, released) : install });
 for (const name of chosen) await play(name, SCENARIOS[name]);
 process.exit();

@@ -5,8 +5,6 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { builtRelease } from '../released/build.ts';
-import { LAST_RELEASE } from '../released/release.ts';
 import { manualCommands } from '../support/manual-commands.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError } from '../support/resp-decoder.ts';
@@ -66,21 +64,24 @@ export async function install(release: Release): Promise<void> {
   await release.change(QUICKER);
 }
 
-export function installReleased(release: Release): Promise<void> {
-  return release.install(manualCommands('Kubernetes'), { cwd: builtRelease(LAST_RELEASE) });
+/** `checkout` is that of an earlier release. */
+export function installReleased(release: Release, checkout: string): Promise<void> {
+  return release.install(manualCommands('Kubernetes'), { cwd: checkout });
 }
 
 async function upgrade(release: Release): Promise<void> {
   const ids = await idsOf(release);
+  const version = await release.info(0, 'kvorum_version');
   await release.follow('Upgrades and changed values');
-  // The last release does not know this directive. The updater takes the first pod last.
+  // Release 0.5 does not know this directive. The updater takes the first pod last.
   await release.change('--set updater.enabled=false --set sentinel.enabled=true --set "config=cluster-gathering no"');
   await release.settle(3);
   await restartContainer(release, 0);
-  assert.equal(await release.info(0, 'kvorum_version'), '0.5.0');
+  assert.equal(await release.info(0, 'kvorum_version'), version);
   await release.change(`--set updater.enabled=true ${QUICKER}`);
   await release.untilUpdated();
   for (const pod of PODS) {
+    assert.notEqual(await release.info(pod, 'kvorum_version'), version);
     assert.deepEqual(await release.ask(pod, 'CONFIG', 'GET', 'cluster-gathering'), ['cluster-gathering', 'no']);
   }
   assert.deepEqual(await idsOf(release), ids);

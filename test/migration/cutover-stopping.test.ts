@@ -34,7 +34,7 @@ const DISCONNECTED = WRITES.map(() => 'disconnected');
 async function switchBack(kvorum: At, redis: At): Promise<void> {
   await ask(kvorum, 'RPUSH', 'jobs', 'job');
   await follow(redis, kvorum);
-  assert.match(await cutover(kvorum, redis), /is promoted[^]*exit 0$/);
+  assert.match(await cutover(kvorum, redis), /stays closed to writes until you reopen it[^]*exit 0$/);
 }
 
 /** Lets each kind of write wait at the server, and returns what becomes of them when `end` is called. */

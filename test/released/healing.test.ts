@@ -1,4 +1,4 @@
-/** A node that has lost its disk replaces its former self among members of the last release. */
+/** A node that has lost its disk replaces its former self among members of release 0.5. */
 
 import assert from 'node:assert/strict';
 import { readdirSync, rmSync } from 'node:fs';
@@ -7,14 +7,15 @@ import { test } from 'node:test';
 import { call, checkKeys, OK, storedKeys, writeKeys } from '../shards/support.ts';
 import { startCluster } from '../support/cluster-process.ts';
 import { freePort } from '../support/free-port.ts';
+import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
-import { optionsFor, releasedMain } from './release.ts';
+import { releasedMain } from './release.ts';
 
 const RELEASE = 'c29f7863';
 const KEYS = 300;
 
-void test('an empty node takes its own place in a cluster of the last release', optionsFor(RELEASE), async (t) => {
+void test('an empty node takes its own place in a cluster of release 0.5', needs('git history'), async (t) => {
   const main = releasedMain(RELEASE);
   const cluster = await startCluster({ nodes: 3, main });
   t.after(() => cluster.destroy());

@@ -1,4 +1,4 @@
-/** A cluster of the last release keeps its placement through an upgrade, and is then converted to few replica sets. */
+/** A cluster of release 0.5 keeps its placement through an upgrade, and is then converted to few replica sets. */
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -10,9 +10,10 @@ import { fieldIn } from '../../src/tools/cluster/rebalance-text.ts';
 import { type ClusterProcess, startCluster } from '../support/cluster-process.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
+import { needs } from '../support/programs.ts';
 import { KVORUM_MAIN, type ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
-import { optionsFor, releasedMain } from './release.ts';
+import { releasedMain } from './release.ts';
 import { calm, Counter } from './upgrade.ts';
 
 const RELEASE = 'c29f7863';
@@ -109,7 +110,7 @@ async function convert(cluster: ClusterProcess, own: ServerProcess): Promise<voi
   assert.match(await kvorum(own, 'cluster set --rate 0'), /the cluster is balanced/);
 }
 
-void test('a released cluster is upgraded, and converted while nodes are killed', optionsFor(RELEASE), async (t) => {
+void test('a released cluster is upgraded, and converted while nodes are killed', needs('git history'), async (t) => {
   const cluster = await startCluster({ nodes: NODES, main: releasedMain(RELEASE) });
   t.after(() => cluster.destroy());
   const writer = await RawClient.connect(cluster.node(0));
@@ -141,7 +142,7 @@ void test('a released cluster is upgraded, and converted while nodes are killed'
 
 void test(
   'released nodes join a new cluster, and leave its few replica sets as they are',
-  optionsFor(RELEASE),
+  needs('git history'),
   async (t) => {
     const main = releasedMain(RELEASE);
     const cluster = await startCluster({ nodes: NODES, each: (i) => (i < 3 ? {} : { main }) });

@@ -51,11 +51,6 @@ export class Operator {
       );
   }
 
-  /** An upgraded cluster gathers no slots before this. */
-  narrow(): Promise<void> {
-    return this.step('scatter width', '4', () => this.cluster('set', '--scatter-width', '4'));
-  }
-
   reshape(random: Prng, untilMs: number): Promise<void> {
     return deal(random, () => REST_MS.shape, untilMs, [
       () => (this.site.hosts.length > MIN_HOSTS ? this.remove(random) : this.add()),

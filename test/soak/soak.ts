@@ -59,7 +59,6 @@ export class Soak {
     const resources = (this.resources = new Resources(application));
     // The veteran restarts in any case, to load the probe of its heap.
     await operator.upgrade(plan.upgrades ? site.hosts : [site.veteran]);
-    if (plan.upgrades) await operator.narrow();
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
 
     const [reshapedMs] = await Promise.all([

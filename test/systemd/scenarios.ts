@@ -9,7 +9,7 @@ import { eventually } from '../support/until.ts';
 import { fileNameOf } from './packages.ts';
 import { PASSWORD, type Service } from './service.ts';
 
-export const RELEASED_VERSION = '0.5.0';
+export const RELEASED_VERSION = '0.6.0';
 
 const INSTALL = manualCommands('Debian and Ubuntu', 1);
 const BACKUP = manualCommands('Backing up the service');
@@ -135,13 +135,9 @@ async function upgrade(service: Service): Promise<void> {
   await load.stop();
   await assertStopsCleanly(service, () => service.follow(PURGE));
   assert.equal(await service.show('ActiveState'), 'inactive');
-  // That release crashes on its saved bytecode under another Node.js than the one that has built it.
-  await guest.shell(`
-    sudo rm -r /var/lib/kvorum
-    echo path-exclude=/usr/lib/kvorum/dist/bundle/serve.body.cache | sudo tee /etc/dpkg/dpkg.cfg.d/bytecode`);
+  await guest.shell('sudo rm -r /var/lib/kvorum');
   await install(service, INSTALL.replace(fileNameOf(version), fileNameOf(RELEASED_VERSION)));
   service.load.errors.push(...load.errors);
-  await guest.shell('sudo rm /etc/dpkg/dpkg.cfg.d/bytecode');
   assert.equal(await service.info('kvorum_version'), RELEASED_VERSION);
   await assertStopsCleanly(service, () => service.follow(UPGRADE));
   assert.equal(await service.info('kvorum_version'), version);

@@ -24,7 +24,7 @@ const CHANGE_TIMEOUT_MS = 5_000;
 export const FOOTPRINTS = notice<readonly Footprint[]>({
   name: 'FOOTPRINTS',
   number: 106,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'gathering',
   route: "client's node → rebalancer",
   purpose: 'report which slots its transactions use together',

@@ -16,7 +16,7 @@ import { SharedSettings } from './shared-settings.ts';
 const SERVER_COMMAND = method({
   name: 'SERVER_COMMAND',
   number: 236,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'one-server',
   route: "client's node → other machines",
   purpose: 'run a command about clients, such as CLIENT KILL',

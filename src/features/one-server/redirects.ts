@@ -17,7 +17,7 @@ import { wire } from '../../util/wire.ts';
 export const REDIRECTED = method({
   name: 'REDIRECTED',
   number: 239,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'one-server',
   route: "reader's node → node of its REDIRECT",
   purpose: 'deliver an invalidation message',

@@ -19,7 +19,7 @@ const MAX_LINE_LENGTH = 64 * 1024;
 export const MONITOR_WANTED = method({
   name: 'MONITOR_WANTED',
   number: 237,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'one-server',
   route: "monitor's node → all",
   purpose: 'ask for the lines of MONITOR, for three seconds',
@@ -30,7 +30,7 @@ export const MONITOR_WANTED = method({
 export const MONITOR_LINE = notice({
   name: 'MONITOR_LINE',
   number: 238,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'one-server',
   route: "any → monitor's node",
   purpose: 'show a command in MONITOR',

@@ -15,7 +15,7 @@ const REPORT = wire.struct<Report>({ term: wire.u32, master: wire.text, hasResig
 export const SENTINEL_MASTER = method({
   name: 'SENTINEL_MASTER',
   number: 216,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'sentinel-master',
   route: 'member → neighbours; candidate → machines',
   purpose: 'compare the master that is named to Sentinel clients, or vote for its successor',

@@ -20,7 +20,7 @@ const READS_AT_ONCE = 256;
 export const FLUSHED_SLOTS = method({
   name: 'FLUSHED_SLOTS',
   number: 232,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'followers',
   route: "follower's node → all",
   purpose: 'list the slots that have flush markers',

@@ -75,7 +75,7 @@ const correction = wire.field<StagedElement>(
 export const DELTAS = method({
   name: 'DELTAS',
   number: 47,
-  since: 'next',
+  since: 'faebcdce',
   needs: 'corrections',
   route: 'replica → replica',
   purpose: 'fetch the missed writes of a large collection, and undo those that were not chosen',

@@ -22,7 +22,7 @@ import { fieldsIn, numberIn } from '../status/node-facts.ts';
 import { backlogOf, checkFollows, checkTakesWrites, type Goal, type Info, type Server, type Sides } from './backlog.ts';
 import { FollowBack } from './follow-back.ts';
 import { checkIsFollower, followerBacklogOf, followerIn } from './follower-backlog.ts';
-import { checkAllThere, checkClosable, checkPaused, unsettledOf } from './kvorum-writes.ts';
+import { checkAllThere, checkClosable, checkPaused, storesClosure, unsettledOf } from './kvorum-writes.ts';
 import { kvorumServersOf, type SourceServer } from './source-servers.ts';
 import { type CloseMethod, WriteGate } from './write-gate.ts';
 
@@ -114,6 +114,8 @@ class Cutover {
   private isFromKvorum = false;
   private isToKvorum = true;
   private hasBegunToClose = false;
+  /** Whether the source is still closed after a restart. */
+  private staysClosed = false;
 
   constructor(request: CutoverRequest, deps: CutoverDeps) {
     this.request = request;
@@ -131,7 +133,8 @@ class Cutover {
     await this.promote();
     if (this.followBack !== undefined) await this.turnRound(this.followBack);
     else if (this.hasBegunToClose) {
-      this.deps.print('The source stays closed to writes until it restarts, or until you reopen it with:');
+      const restart = this.staysClosed ? '' : 'until it restarts, or ';
+      this.deps.print(`The source stays closed to writes ${restart}until you reopen it with:`);
       this.deps.print(`    ${this.request.reopenCommand}`);
     }
   }
@@ -153,6 +156,7 @@ class Cutover {
     const before = await this.goal();
     this.checkPair(before, servers);
     if (this.isFromKvorum) checkClosable(servers, before.masters, closeWith);
+    this.staysClosed = this.isFromKvorum && before.masters.every(storesClosure);
     await this.followBack?.check(this.target);
     await this.nearlyCatchUp();
     await this.checkLeftOut();

@@ -42,6 +42,11 @@ export function checkClosable(servers: readonly SourceServer[], members: readonl
   if (method === 'min-replicas') throw new Error('Kvorum ignores min-replicas-to-write: give --close-with pause');
 }
 
+/** Requires: the member can be closed, which no release before 0.6.0 can. */
+export function storesClosure({ info }: Server): boolean {
+  return info.get('kvorum_version') !== '0.6.0';
+}
+
 /** Describes the writes that a follower cannot know of yet, or returns undefined if there are none. */
 export function unsettledOf(members: readonly Server[]): string | undefined {
   for (const { address, info } of members) {

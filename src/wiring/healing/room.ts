@@ -22,7 +22,7 @@ interface Room {
 export const ROOM = method<null, Room>({
   name: 'ROOM',
   number: 107,
-  since: 'next',
+  since: 'faebcdce',
   route: 'rebalancer → members',
   purpose: 'ask how much more data a member can store',
   timeoutMs: 2_000,

@@ -1,8 +1,9 @@
-/** `emulate-standalone` on machines with shards, and beside a node of the last release. */
+/** `emulate-standalone` on machines with shards, and beside a node of release 0.5. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LAST_RELEASE, optionsFor, releasedMain } from '../../released/release.ts';
+import { releasedMain } from '../../released/release.ts';
+import { needs } from '../../support/programs.ts';
 import { ClusterProcess, startCluster } from '../../support/cluster-process.ts';
 import { startMachine } from '../../support/machine-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
@@ -47,20 +48,16 @@ void test('every shard of every machine counts once', async (context) => {
   assert.equal(await clients[0]?.call('CLIENT', 'KILL', 'NAME', 'worker'), 3);
 });
 
-void test(
-  'a released node gets the messages, and is left out of the rest',
-  optionsFor(LAST_RELEASE),
-  async (context) => {
-    const main = releasedMain(LAST_RELEASE);
-    const cluster = await startCluster({ nodes: 3, flags, each: (i) => (i === 0 ? { main } : {}) });
-    context.after(() => cluster.destroy());
-    const subscribers = await Promise.all(cluster.nodes.map(subscribeAt));
-    for (const [node, count] of [1, 2, 2].entries()) {
-      const client = await RawClient.connect(cluster.node(node));
-      assert.equal(await client.call('PUBLISH', 'news', 'x'), count);
-      for (const each of subscribers) assert.deepEqual(await each.reply(), ['message', 'news', 'x']);
-      assert.equal(await workersListedBy(client), count);
-      assert.equal(String(await client.callRaw('CONFIG', 'SET', 'notify-keyspace-events', 'Ex')), '+OK\r\n');
-    }
-  },
-);
+void test('a released node gets the messages, and is left out of the rest', needs('git history'), async (context) => {
+  const main = releasedMain('c29f7863');
+  const cluster = await startCluster({ nodes: 3, flags, each: (i) => (i === 0 ? { main } : {}) });
+  context.after(() => cluster.destroy());
+  const subscribers = await Promise.all(cluster.nodes.map(subscribeAt));
+  for (const [node, count] of [1, 2, 2].entries()) {
+    const client = await RawClient.connect(cluster.node(node));
+    assert.equal(await client.call('PUBLISH', 'news', 'x'), count);
+    for (const each of subscribers) assert.deepEqual(await each.reply(), ['message', 'news', 'x']);
+    assert.equal(await workersListedBy(client), count);
+    assert.equal(String(await client.callRaw('CONFIG', 'SET', 'notify-keyspace-events', 'Ex')), '+OK\r\n');
+  }
+});

@@ -1,8 +1,9 @@
-/** What Sentinel clients and HAProxy are told by machines with shards, and beside nodes of the last release. */
+/** What Sentinel clients and HAProxy are told by machines with shards, and beside nodes of release 0.5. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LAST_RELEASE, optionsFor, releasedMain } from '../../released/release.ts';
+import { releasedMain } from '../../released/release.ts';
+import { needs } from '../../support/programs.ts';
 import { ClusterProcess, startCluster } from '../../support/cluster-process.ts';
 import { freePort } from '../../support/free-port.ts';
 import { startMachine } from '../../support/machine-process.ts';
@@ -71,8 +72,8 @@ void test('INFO at sentinel-port adds up the shards, as at the client port', asy
   );
 });
 
-void test('a node among released ones names one master, and replaces it', optionsFor(LAST_RELEASE), async (context) => {
-  const main = releasedMain(LAST_RELEASE);
+void test('a node among released ones names one master, and replaces it', needs('git history'), async (context) => {
+  const main = releasedMain('c29f7863');
   const cluster = await startCluster({ nodes: 3, each: (i) => (i < 2 ? { main } : {}) });
   context.after(() => cluster.destroy());
   const own = cluster.node(2);
