@@ -1,5 +1,5 @@
 /**
- * Keeps a handler from ending the process: by a bug, or by a request or reply that is too large.
+ * Keeps a handler from ending the process: by a bug, by a request or reply that is too large, or by running for ever.
  *
  * A handler only stages its changes, so it can fail without harm until its commit begins. Its staged changes may be
  * half done, however. So the whole command, EXEC or script is abandoned, and the client gets one error.
@@ -21,6 +21,15 @@ export const INTERNAL_ERROR = 'ERR the command was abandoned after an internal e
 
 const OVER_BUDGET = `ERR ${TOO_MUCH_WORK}; no data was changed`;
 
+const SCRIPT_STOPPED = 'ERR the script ran for longer than busy-reply-threshold and was aborted; nothing was changed';
+
+/** Ends a script that has run for too long. It is no error of the script, whose earlier writes would then stand. */
+export class ScriptStopped extends Error {
+  constructor() {
+    super(SCRIPT_STOPPED);
+  }
+}
+
 /** Callers handle these. A failed assertion of the engine or of a protocol ends the process, whose state is in doubt. */
 const EXPECTED = [CommandError, AssertionError, EngineError, DiskError, DamagedError, WholeDatabase, WholeWanted];
 
@@ -37,6 +46,7 @@ export class HandlerFault extends CommandError {}
 export function asFault(thrown: unknown, command: string, log: Log): unknown {
   // Misses and pauses are not errors.
   if (!(thrown instanceof Error) || EXPECTED.some((kind) => thrown instanceof kind)) return thrown;
+  if (thrown instanceof ScriptStopped) return new HandlerFault(SCRIPT_STOPPED);
   if (thrown instanceof OutOfMemory) {
     log.warn('refused a command for lack of memory', { command, reason: thrown.message });
     return new HandlerFault(`OOM ${thrown.message}; no data was changed`);
@@ -62,7 +72,7 @@ export async function guarded(promised: Promise<Reply>, command: string, log: Lo
 
 /** Whether this is the text of a `HandlerFault`. */
 export function isFaultText(message: string): boolean {
-  return message === INTERNAL_ERROR || message === OVER_BUDGET || message.startsWith('OOM ');
+  return [INTERNAL_ERROR, OVER_BUDGET, SCRIPT_STOPPED].includes(message) || message.startsWith('OOM ');
 }
 
 /** Throws `OutOfMemory` if the heap has no room for a handler with these arguments. */

@@ -32,7 +32,8 @@ import { CommandFunctions, loadingGlobals, redisLibrary, type ScriptWorld, sha1,
 import { type LibraryFunction, registerFunction } from './lua-register.ts';
 import { PausableRestart, LuaRunState, placeOf } from './lua-run.ts';
 import { errorText, replyOf } from './lua-values.ts';
-import { SCRIPT_LIMIT_EXCEEDED, ScriptWatch, type WatchOptions } from './lua-watch.ts';
+import { ScriptStopped } from '../handler-faults.ts';
+import { ScriptWatch, type WatchOptions } from './lua-watch.ts';
 import { WordWriter } from './lua-words.ts';
 
 /** Heap that compiling takes for each byte of source. */
@@ -251,8 +252,7 @@ export class LuaHost {
       }
       return registered;
     } catch (thrown) {
-      const cause = thrown instanceof Fatal ? thrown.thrown : undefined;
-      const isLate = cause instanceof CommandError && cause.message === SCRIPT_LIMIT_EXCEEDED;
+      const isLate = thrown instanceof Fatal && thrown.thrown instanceof ScriptStopped;
       const reply = isLate ? new ErrorReply('ERR FUNCTION LOAD timeout') : this.failed(loaded, thrown);
       const text = reply.message.replace(/ script: , on [^ ]*$/, '');
       throw new CommandError(`ERR Error registering functions: ${text}`);

@@ -11,7 +11,7 @@ import type { Clock } from '../../env/env.ts';
 import { Fatal, FormChange, LuaError } from '../../lua/errors.ts';
 import { placeText } from '../../lua/sites.ts';
 import { run, type Watch } from '../../lua/run-state.ts';
-import { CommandError } from '../../commands/errors.ts';
+import { ScriptStopped } from '../handler-faults.ts';
 import { budget } from '../../util/budget.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
 
@@ -32,9 +32,6 @@ const STUCK_MS = 5_000;
 
 /** Time between two measurements of memory, in which a script makes some 20 MB of tables. */
 const MEMORY_US = 16_000;
-
-export const SCRIPT_LIMIT_EXCEEDED =
-  'ERR the script ran for longer than busy-reply-threshold and was aborted; nothing was changed';
 
 export interface WatchOptions {
   readonly clock: Clock;
@@ -107,12 +104,12 @@ export class ScriptWatch implements Watch {
       if (nowUs > this.dueUs && (nowUs > this.endUs || this.hasWorked(PLAIN_MS, nowUs))) throw new FormChange('time');
       return;
     }
-    if (nowUs > this.endUs) throw new Fatal(new CommandError(SCRIPT_LIMIT_EXCEEDED));
+    if (nowUs > this.endUs) throw new Fatal(new ScriptStopped());
   }
 
   isDue(): boolean {
     const nowUs = this.measure();
-    if (nowUs > this.endUs) throw new Fatal(new CommandError(SCRIPT_LIMIT_EXCEEDED));
+    if (nowUs > this.endUs) throw new Fatal(new ScriptStopped());
     return nowUs > this.dueUs && this.mayRest;
   }
 
