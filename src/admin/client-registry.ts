@@ -66,6 +66,7 @@ export function dismiss(server: Server, client: Client): void {
   server.monitors.remove(client);
   server.pubsub.drop(client);
   server.blocked.drop(client);
+  server.pause.drop(client);
   server.tracking.end(client);
 }
 

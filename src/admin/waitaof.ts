@@ -48,7 +48,6 @@ async function syncedCopies({ client, server }: ServerContext, wanted: number, t
     return wait.copies;
   } finally {
     wait.isOver = true;
-    connection.isBlocked = false;
     timer?.cancel();
   }
 }

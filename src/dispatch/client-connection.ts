@@ -43,9 +43,11 @@ export interface ClientConnection {
   idleExempt: boolean;
   /**
    * The running command waits for more than the disk: for other clients or for time (BLPOP, WAITAOF). If the
-   * client closes its sending side now, it counts as gone. Setting this also calls `park`.
+   * client closes its sending side, or has done so, it counts as gone. Setting this also calls `park`. The reply resets it.
    */
   isBlocked: boolean;
+  /** Whether the client has closed its sending side. It may still read. Only a connection over the network has it. */
+  readonly isInputOver?: boolean;
   /** Tells admission control that the running command waits for other clients or for time, and so is no load. */
   park(): void;
   /** Neither closed nor about to be. */

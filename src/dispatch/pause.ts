@@ -22,7 +22,7 @@ export class Pause {
   private readonly env: Env;
   private timer: Timer | undefined = undefined;
   private holdTimer: Timer | undefined = undefined;
-  private waiters: (() => void)[] = [];
+  private waiters = new Map<object, () => void>();
 
   constructor(env: Env) {
     this.env = env;
@@ -78,14 +78,24 @@ export class Pause {
     return wasHeld;
   }
 
-  /** Settles when the pause is over, or final. */
-  over(): Promise<void> {
+  /** Whether only `hold` is on, of which clients know nothing. */
+  get isHold(): boolean {
+    return this.asked === 'none' && this.closedUntilMs === 0;
+  }
+
+  /** Settles when the pause is over or final, or when `waiter` is dropped. */
+  over(waiter: object = {}): Promise<void> {
     if (this.mode === 'none' || this.isFinal) return Promise.resolve();
-    return new Promise((resolve) => this.waiters.push(resolve));
+    return new Promise((resolve) => this.waiters.set(waiter, resolve));
+  }
+
+  drop(waiter: object): void {
+    this.waiters.get(waiter)?.();
+    this.waiters.delete(waiter);
   }
 
   get waiting(): number {
-    return this.waiters.length;
+    return this.waiters.size;
   }
 
   private judge(): void {
@@ -98,7 +108,7 @@ export class Pause {
 
   private wake(): void {
     const { waiters } = this;
-    this.waiters = [];
-    for (const release of waiters) release();
+    this.waiters = new Map();
+    for (const release of waiters.values()) release();
   }
 }

@@ -41,7 +41,7 @@ export interface CommandPort<Client> {
   shownError?(client: Client, error: ErrorReply): ErrorReply | undefined;
   /** The connection ends once its replies are sent, which may take a while: it gets no more messages. */
   leaving?(client: Client): void;
-  /** The connection is gone. Called once for each client that `open` returned. */
+  /** The connection is gone, or has sent its last reply. Called once for each client that `open` returned. */
   closed(client: Client): void;
 }
 

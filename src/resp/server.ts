@@ -36,6 +36,9 @@ import type { SessionHost, AnySession } from './session-host.ts';
 /** The maximum number of refused connections that are being sent their error at one time. */
 const MAX_REFUSED = 64;
 
+/** The same for those that have ended, and which `maxclients` no longer counts. */
+const MAX_LINGERING = 64;
+
 export interface ServerOptions<Client> {
   /** Where the traffic is counted. */
   readonly stats?: ClientTraffic;
@@ -58,6 +61,8 @@ export class RespServer<Client> implements SessionHost {
   private readonly sessions = new Set<AnySession>();
   /** Sessions of connections that were refused and are not gone yet. */
   private readonly refused = new Set<AnySession>();
+  /** Oldest first. */
+  private readonly lingering = new Set<AnySession>();
   private readonly listeners: Listener[] = [];
   /** Sessions with output since the end of the last tick. */
   private listed: AnySession[] = [];
@@ -173,7 +178,16 @@ export class RespServer<Client> implements SessionHost {
     });
   }
 
+  lingers(session: AnySession): void {
+    const { lingering } = this;
+    if (lingering.add(session).size <= MAX_LINGERING) return;
+    const oldest = lingering.values().next().value as AnySession;
+    lingering.delete(oldest);
+    oldest.close();
+  }
+
   ended(session: AnySession): void {
+    this.lingering.delete(session);
     this.sessions.delete(session);
     this.refused.delete(session);
     if (this.sessions.size === 0) this.allEnded?.();

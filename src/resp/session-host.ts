@@ -28,6 +28,8 @@ export interface SessionHost {
   brokenProtocol(session: AnySession, error: string): void;
   /** The rest of a streamed reply could not be read. */
   brokenStream(session: AnySession, cause: string): void;
+  /** The session has sent all its output, and waits only for its client to close the connection. */
+  lingers(session: AnySession): void;
   ended(session: AnySession): void;
 }
 

@@ -11,7 +11,8 @@
  * - Memory is bounded: input is kept only up to `heldInputBytes`, or as much as one command takes within the
  *   query buffer's limit; no command starts while there is more unsent output than the high-water mark.
  * - A session that is not halted reads from its connection.
- * - `closed` of the port is called once, after the last use of the client.
+ * - A command never waits for other clients once the input has ended: its client may be gone, and would lose what it gets.
+ * - `closed` of the port is called once, after the last use of the client, without waiting for the client's own close.
  */
 
 import { Args } from '../commands/args.ts';
@@ -78,6 +79,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   idleExempt = false;
   isListed = false;
   isWaiting = false;
+  isInputOver = false;
   queuedUs = 0;
   /** How many of the next commands have had their keys read ahead. */
   private keysAhead = 0;
@@ -89,7 +91,6 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   private client: Client | undefined = undefined;
   private halted = 0;
   private isReadingStopped = false;
-  private isInputOver = false;
   private isRunning = false;
   private isEndSent = false;
   private isEnded = false;
@@ -164,6 +165,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.park();
     // Further messages are sent at once, and must not overtake these.
     this.sendBehind();
+    if (this.isInputOver) this.hangUp();
   }
 
   park(): void {
@@ -289,10 +291,14 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     this.underWay.discardReady();
     this.parser.letGo();
     this.host.admission.close(this.flow);
+    this.dismiss();
+    this.host.ended(this);
+  }
+
+  private dismiss(): void {
     const { client } = this;
     this.client = undefined;
     if (client !== undefined) this.port.closed(client);
-    this.host.ended(this);
   }
 
   onTurn(): void {
@@ -473,6 +479,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
     // The commands behind a parked one have waited because the client asked for it.
     else this.ages?.clear();
     this.awaited = 'none';
+    this.blocked = false;
     if (this.isEnded) {
       discardStreams(reply);
       return;
@@ -573,6 +580,8 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
       if (isDone && !this.isEndSent) {
         this.isEndSent = true;
         this.connection.end();
+        if (this.client !== undefined) this.host.lingers(this);
+        this.dismiss();
       }
       return;
     }

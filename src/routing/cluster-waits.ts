@@ -162,7 +162,7 @@ export class ClusterWaits implements SharedWaits {
       Promise.all([blocks.waitWordsInCluster(blocking.args, ask), reading]),
     );
     if (isOutage(failure)) {
-      client.connection.park();
+      client.connection.isBlocked = true;
       await sleep(timers, LOOK_MS);
       const leftMs = untilMs - monotonicMs(clock);
       return leftMs > 0 && client.connection.isOpen ? this.read(blocking, leftMs) : NULL_ARRAY;

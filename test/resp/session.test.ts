@@ -416,7 +416,20 @@ test('closeAfterReply sends the reply and runs nothing more; close sends nothing
   slow.resolve('for nobody');
   await resp.settle();
   assert.equal(late.received, '');
-  assert.deepEqual(resp.closedPeers, [late.peer]);
+  assert.deepEqual(resp.closedPeers, [quits.peer, late.peer]);
+});
+
+test('clients that have been told the end are dismissed at once, and only some of their sockets stay open', async () => {
+  const resp = await FakeRespServer.open((client) => {
+    client.connection.closeAfterReply();
+    return OK;
+  });
+  const clients = Array.from({ length: 100 }, () => resp.newConnection());
+  for (const client of clients) client.send('quit\r\n');
+  resp.endTurn();
+  assert.ok(clients.every(({ received }) => received === '+OK\r\n'));
+  assert.equal(resp.closedPeers.length, 100);
+  assert.equal(clients.filter(({ isDestroyed }) => !isDestroyed).length, 64);
 });
 
 test('the end is not said before output that waits for durability has left', async () => {

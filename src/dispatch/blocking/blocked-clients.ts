@@ -93,6 +93,15 @@ export function isNothing(reply: Reply): boolean {
   return reply === null || reply instanceof NullArray;
 }
 
+/**
+ * Whether a blocking command must take nothing, because it was delayed and its client may have gone meanwhile. Throws
+ * `CommandError`.
+ */
+export function hasLeft({ connection }: Client, { blocks }: AnyCommand, args: Args): boolean {
+  if (connection.isInputOver === true && blocks?.timeoutMs(args) !== undefined) connection.hangUp?.();
+  return !connection.isOpen;
+}
+
 /** A parked command. */
 export class Waiter {
   readonly client: Client;

@@ -223,20 +223,27 @@ export class ServerObserver implements CommandObserver {
     this.server.monitors.show(client, args, this.server.wallClockUs.now());
   }
 
-  /** Waits while a pause applies to this command. If the node stops first, `isPaused` stays set, and the command is refused. */
+  /**
+   * Waits while a pause applies to this command. If the client leaves or the node stops first, `isPaused` stays set, and
+   * the command is refused.
+   */
   private async afterPause(client: Client, command: AnyCommand, args: Args): Promise<void> {
     const { server } = this;
+    const { connection } = client;
     client.isPaused = true;
     while (server.pause.mode !== 'none' && mustPause(server, client, command, args)) {
-      if (!server.pause.isFinal) await server.pause.over();
-      // What was received from the source of REPLICAOF is applied, so that the next run can resume its stream.
-      else if (client.isSource) break;
-      else {
-        client.connection.hangUp?.();
+      if (server.pause.isFinal) {
+        // What was received from the source of REPLICAOF is applied, so that the next run can resume its stream.
+        if (client.isSource) break;
+        connection.hangUp?.();
         return;
       }
+      // A client that sends a write and closes at once must not lose it to a backup.
+      if (!server.pause.isHold) connection.isBlocked = true;
+      await server.pause.over(client);
+      if (connection.isBlocked && !connection.isOpen) return;
     }
-    client.isPaused = false;
+    connection.isBlocked = client.isPaused = false;
   }
 
   private slowedDown(delayMs: number): Promise<void> {

@@ -113,6 +113,7 @@ async function read(feed: Feed, args: Args, { client, server }: ServerContext): 
   const endMs = monotonicMs(clock) + Math.min(blockMs, MAX_BLOCK_MS);
   let page = await feed.read(cursorIn(args.text(2)), request);
   while (page.changes.length === 0 && monotonicMs(clock) < endMs) {
+    client.connection.isBlocked = true;
     await sleep(timers, page.hasMore ? 0 : Math.min(POLL_MS, Math.ceil(endMs - monotonicMs(clock))));
     if (!client.connection.isOpen || server.isClosing) break;
     page = await feed.read(page.cursor, request);
