@@ -39,11 +39,7 @@ interface Section {
   fields(server: Server, client?: Client): InfoFields;
 }
 
-/**
- * Some clients (redis-py's cluster client, redis-cli --cluster) check this field before they use CLUSTER SLOTS and
- * the like. `redis_mode` still says standalone: clients that see `cluster` there forbid SELECT and commands on
- * several slots, which any node here supports.
- */
+/** Some clients (redis-py's cluster client, redis-cli --cluster) check `cluster_enabled` before they use CLUSTER SLOTS. */
 function clusterFields(server: Server, client?: Client): InfoFields {
   if (client !== undefined && isEmulatedFor(client, server.config)) return [['cluster_enabled', 0]];
   const { cluster } = server;

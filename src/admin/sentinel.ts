@@ -118,8 +118,12 @@ function checkQuorum(_view: View, args: Args, context: ServerContext): Reply {
   throw new CommandError(`NOQUORUM ${usable} usable Sentinels. Not enough available Sentinels to reach the majority`);
 }
 
-/** `redis_mode` of INFO, and `mode` of HELLO. */
-export function modeFor(server: Server, client: Client | undefined): 'sentinel' | 'standalone' {
+/**
+ * `redis_mode` of INFO, and `mode` of HELLO. Told `standalone` at the shard ports, StackExchange.Redis takes them for rival
+ * masters and disables all but one. Told `cluster` at the client port, clients forbid SELECT and commands on several slots.
+ */
+export function modeFor(server: Server, client: Client | undefined): 'sentinel' | 'cluster' | 'standalone' {
+  if (client?.connection.portKind.isShard === true) return 'cluster';
   return isAtSentinelPort(server.config, client) ? 'sentinel' : 'standalone';
 }
 

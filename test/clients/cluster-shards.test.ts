@@ -139,6 +139,19 @@ void test('ioredis.Cluster: the masters together have every key once', async () 
   }
 });
 
+void test('INFO and HELLO report the mode "cluster" at the ports of the slot map, and "standalone" at client ports', async () => {
+  const modesAt = async (at: number): Promise<unknown[]> => {
+    const client = await RawClient.connect({ port: at });
+    const [info, hello] = [String(await client.call('INFO', 'server')), String(await client.call('HELLO', '2'))];
+    await client.close();
+    return [/^redis_mode:(\w+)/m.exec(info)?.[1], /,mode,(\w+)/.exec(hello)?.[1]];
+  };
+  const named = new Set((await plain.cluster('SLOTS')).map(([, , master]) => Number(master?.[1])));
+  assert.equal(named.size, 3);
+  for (const at of named) assert.deepEqual(await modesAt(at), ['cluster', 'cluster']);
+  for (const node of cluster.nodes) assert.deepEqual(await modesAt(node.port), ['standalone', 'standalone']);
+});
+
 void test('PUBSUB NUMSUB of all masters adds up to the subscribers', async () => {
   const subscriber = new Redis(port(0));
   try {
