@@ -5,6 +5,7 @@ import { LmdbManifest } from '../engine/manifest/lmdb.ts';
 import { bucketOf } from '../env/s3/bucket.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
+import { abortOnStopSignals } from '../env/stop-signals.ts';
 import { silentLog } from '../env/env.ts';
 import { eachFolderRow } from '../node/redis-export.ts';
 import { noProgress, terminalProgress } from '../tools/progress.ts';
@@ -23,7 +24,7 @@ export function runBackupHere(argv: readonly string[]): Promise<number> {
     eachRow: (directory, take) => eachFolderRow({ env, openManifest }, directory, take),
     catchSignals() {
       const ended = new AbortController();
-      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => ended.abort());
+      abortOnStopSignals(['SIGINT', 'SIGTERM'], ended);
       return ended.signal;
     },
     print: (line) => console.log(line),

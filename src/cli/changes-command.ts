@@ -2,13 +2,14 @@
 
 import { silentLog } from '../env/env.ts';
 import { createNodeEnv } from '../env/node-env.ts';
+import { abortOnStopSignals } from '../env/stop-signals.ts';
 import { runChanges } from '../tools/run-changes.ts';
 
 /** Returns the exit code of `kvorum changes <argv>`. */
 export function runChangesHere(argv: readonly string[]): Promise<number> {
   const { network, timers, disk } = createNodeEnv({ log: silentLog });
   const interrupt = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interrupt.abort());
+  abortOnStopSignals(['SIGINT', 'SIGTERM'], interrupt);
   // The callback of the write reports a closed pipe.
   process.stdout.on('error', () => undefined);
   return runChanges(argv, {

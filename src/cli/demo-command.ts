@@ -18,6 +18,7 @@ import {
 } from './demo.ts';
 import { linkSteps } from './demo-centres.ts';
 import { createNodeEnv } from '../env/node-env.ts';
+import { onStopSignals } from '../env/stop-signals.ts';
 import { type Env, messageOf, removeTree, silentLog } from '../env/env.ts';
 import { type Answer, ServerClient } from '../tools/ask-server.ts';
 
@@ -103,7 +104,7 @@ class Demo {
   }
 
   async run(): Promise<number> {
-    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => this.signalled());
+    onStopSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], () => this.signalled());
     const startUs = this.env.clock.monotonicUs();
     const taken = await this.takenPort();
     if (taken !== undefined) {

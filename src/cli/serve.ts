@@ -21,6 +21,7 @@ import {
   supervisorOf,
   writePidFile,
 } from '../env/service.ts';
+import { onStopSignals } from '../env/stop-signals.ts';
 import { readMachine, readMemoryLimit } from '../node/process-facts.ts';
 import { checkShards } from './shards/shard-config.ts';
 import { CONTENT_TYPE, expositionOf } from '../admin/metrics/exposition.ts';
@@ -207,8 +208,7 @@ class Service {
         createNodeEnv({ log: this.log }).timers.after(delayMs, () => this.end(served, false));
       }
     };
-    process.on('SIGTERM', signalled);
-    process.on('SIGINT', signalled);
+    onStopSignals(['SIGTERM', 'SIGINT'], signalled);
   }
 
   private end(served: Served, now: boolean): void {

@@ -6,6 +6,7 @@ import { resolve } from 'node:path';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
 import { DirectoryInUse, lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
+import { abortOnStopSignals } from '../env/stop-signals.ts';
 import { type Env, messageOf, monotonicMs, silentLog } from '../env/env.ts';
 import { type FolderParts, stateOfFolder } from '../node/folder-node.ts';
 import { aboutFile, exportFolder } from '../node/redis-export.ts';
@@ -313,7 +314,7 @@ async function runCompare(args: readonly string[], env: Env): Promise<number> {
 async function runCutoverHere(args: readonly string[], env: Env): Promise<number> {
   const interrupted = new AbortController();
   // A signal, a lost terminal or a closed pipe must not leave the source closed. A second signal ends the program.
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => interrupted.abort());
+  abortOnStopSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], interrupted);
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => interrupted.abort());
   await runCutover(args, {
     env,

@@ -132,8 +132,7 @@ void test('the tools see the cluster under emulate-standalone, and a node serves
   const port = await freePort();
   const flags = `--cluster-enabled yes --emulate-standalone yes --shutdown-delay 600000 --metrics-port ${port}`;
   const node = await startKvorum({ flags: flags.split(' ') });
-  // This second signal ends it at once.
-  context.after(() => node.stop());
+  context.after(() => node.kill().then(() => node.stop()));
   const { network } = createNodeEnv({ log: silentLog });
   const tool = await ServerClient.connect(network, { host: node.host, port: node.port, tls: undefined });
   context.after(() => tool.close());
