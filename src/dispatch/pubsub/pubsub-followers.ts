@@ -13,13 +13,17 @@ import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import { EMPTY } from '../../util/bytes.ts';
-import { interestStep, writeChange, writeEverything, type InterestChanges } from './pubsub-interest.ts';
+import { ALL_MESSAGES, interestStep, writeChange, type InterestChanges } from './pubsub-interest.ts';
 import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
-import { writeCount } from './subscriber-counts.ts';
+import { countedBytesOf, writeCount } from './subscriber-counts.ts';
 
 /** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
 const MAX_CHANNELS = 65_536;
 export const MAX_PATTERNS = 1_024;
+
+/** A follower that counts subscribers needs every pattern for that, so it gets far more. They must fit into one message. */
+const MAX_COUNTED_PATTERNS = 65_536;
+const MAX_COUNTED_PATTERN_BYTES = 8 * 1024 * 1024;
 
 export interface FollowersDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
@@ -51,6 +55,7 @@ export class PubSubFollowers {
   private readonly unanswered = new Set<Promise<unknown>>();
   private retry: Timer | undefined = undefined;
   private hasAnnounced = false;
+  private patternBytes = 0;
 
   constructor(deps: FollowersDeps) {
     this.deps = deps;
@@ -60,10 +65,11 @@ export class PubSubFollowers {
   add(member: NodeName, serial: number, wantsCounts: boolean): void {
     const { topics } = this.deps;
     this.flush();
-    const follower: Follower = { serial, wantsCounts, state: this.isAbove(1) ? 'open' : 'current', asked: 0 };
+    const state = this.fullness(wantsCounts) > 1 ? 'open' : 'current';
+    const follower: Follower = { serial, wantsCounts, state, asked: 0 };
     this.followers.set(member, follower);
     const writer = new ByteWriter();
-    if (follower.state === 'open') writeEverything(writer);
+    if (state === 'open') writer.raw(ALL_MESSAGES);
     else {
       for (const kind of Object.values(topicKind)) {
         for (const name of topics.names(kind)) {
@@ -82,6 +88,7 @@ export class PubSubFollowers {
 
   /** Called when a topic gets its first subscriber at this node, or loses its last. */
   changed(kind: TopicKind, name: Uint8Array, isAdded: boolean): void {
+    if (kind === topicKind.PATTERN) this.patternBytes += isAdded ? countedBytesOf(name) : -countedBytesOf(name);
     if (this.followers.size > 0) writeChange(this.toSend().changes, kind, name, isAdded);
   }
 
@@ -114,25 +121,27 @@ export class PubSubFollowers {
     this.retry?.cancel();
   }
 
-  /** Whether this node has more topics than this fraction of the limits. */
-  private isAbove(fraction: number): boolean {
+  /** Returns this node's topics as a fraction of the limits for such a follower. */
+  private fullness(wantsCounts: boolean): number {
     const { topics } = this.deps;
-    const channels = topics.count(topicKind.CHANNEL) + topics.count(topicKind.SHARD);
-    return channels > fraction * MAX_CHANNELS || topics.count(topicKind.PATTERN) > fraction * MAX_PATTERNS;
+    const channels = (topics.count(topicKind.CHANNEL) + topics.count(topicKind.SHARD)) / MAX_CHANNELS;
+    const patterns = topics.count(topicKind.PATTERN);
+    return wantsCounts
+      ? Math.max(channels, patterns / MAX_COUNTED_PATTERNS, this.patternBytes / MAX_COUNTED_PATTERN_BYTES)
+      : Math.max(channels, patterns / MAX_PATTERNS);
   }
 
   private flush(): void {
     if (this.unsent === undefined) return;
     const { changes, counts } = this.unsent;
     this.unsent = undefined;
-    const isOpen = this.isAbove(1);
-    if (isOpen) writeEverything(changes.clear());
     const withCounts = counts.raw(changes.written()).written();
     for (const [member, follower] of this.followers) {
-      if (follower.state === 'open' && !this.isAbove(1 / 2)) this.outdate(follower);
+      const fullness = this.fullness(follower.wantsCounts);
+      if (follower.state === 'open' && fullness <= 1 / 2) this.outdate(follower);
       if (follower.state !== 'current') continue;
-      if (isOpen) follower.state = 'open';
-      const bytes = follower.wantsCounts ? withCounts : changes.written();
+      if (fullness > 1) follower.state = 'open';
+      const bytes = fullness > 1 ? ALL_MESSAGES : follower.wantsCounts ? withCounts : changes.written();
       if (bytes.length > 0) this.send(member, follower, bytes);
     }
   }

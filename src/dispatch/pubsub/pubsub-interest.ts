@@ -56,6 +56,9 @@ export const INTEREST = method({
 
 const EVERYTHING = 3;
 
+/** The change after which every message is wanted. */
+export const ALL_MESSAGES: Uint8Array = Uint8Array.of(1, EVERYTHING);
+
 /** A longer pattern is announced as `*`. */
 const MAX_PATTERN_BYTES = 256;
 const ANY_CHANNEL = bytesOf('*');
@@ -64,10 +67,6 @@ export function writeChange(writer: ByteWriter, kind: TopicKind, name: Uint8Arra
   writer.u8(Number(isAdded)).u8(kind);
   if (kind === topicKind.PATTERN) writer.block(name.length > MAX_PATTERN_BYTES ? ANY_CHANNEL : name);
   else writer.u32(hashOf(kind, name));
-}
-
-export function writeEverything(writer: ByteWriter): void {
-  writer.u8(1).u8(EVERYTHING);
 }
 
 /** A channel and a shard channel of the same name have different hashes. The result is a small integer for V8. */

@@ -26,6 +26,11 @@ export function writeCount(writer: ByteWriter, kind: TopicKind, name: Uint8Array
   else writer.u64(longHashOf(kind, name));
 }
 
+/** Returns how many bytes of a pattern its count carries. */
+export function countedBytesOf(pattern: Uint8Array): number {
+  return pattern.length > MAX_PATTERN_BYTES ? 0 : pattern.length;
+}
+
 /** It has 53 bits, because a collision would give a wrong count. */
 function longHashOf(kind: TopicKind, channel: Uint8Array): number {
   return crc32c(channel, kind) * 2 ** 21 + (crc32(channel) >>> 11);

@@ -57,6 +57,41 @@ scenario('PUBLISH counts the subscribers of the nodes that are up, for every cal
   assert.equal(await stage.ask(0, ...publish), ':1');
 });
 
+scenario(
+  'PUBLISH counts the subscribers of a node with many patterns, up to the limit of their bytes',
+  async (seed) => {
+    const stage = await open(seed);
+    const subscribe = async (patterns: readonly string[]): Promise<ReplyText[]> => {
+      const heard = await stay(stage, 1, `PSUBSCRIBE ${patterns.join(' ')}`);
+      await stage.until(() => heard.length === patterns.length, 'all patterns are confirmed');
+      return heard;
+    };
+    const counts = async (node: number): Promise<unknown[]> => [
+      await stage.ask(node, 'PUBLISH', 'jobs', 'x'),
+      await stage.ask(node, 'PUBLISH', 'room:2999:a', 'x'),
+    ];
+    const jobs = await stay(stage, 1, 'SUBSCRIBE jobs');
+    await subscribe(Array.from({ length: 3_000 }, (_, i) => `room:${i}:*`));
+    assert.deepEqual(await counts(0), [':1', ':1']);
+    await restart(stage, 2);
+    assert.deepEqual(await counts(2), [':1', ':1'], 'a node that begins to follow gets all counts');
+
+    const long = await subscribe(Array.from({ length: 2_100 }, (_, i) => String(i).padEnd(4_096, 'x')));
+    assert.deepEqual(await counts(0), [':0', ':0']);
+    await stage.until(() => jobs.length === 4, 'the messages arrive all the same');
+    const clients = (await stage.ask(1, 'CLIENT', 'LIST')) ?? '';
+    await stage.ask(
+      1,
+      'CLIENT',
+      'KILL',
+      'ID',
+      new RegExp(`\\bid=(\\d+) [^\\n]* psub=${long.length} `).exec(clients)?.[1] ?? '',
+    );
+    await stage.loop.advance(3_000);
+    assert.deepEqual(await counts(0), [':1', ':1'], 'the counts return');
+  },
+);
+
 scenario('even the first PUBLISH after a quiet minute counts without a round trip', async () => {
   const rig = await Rig.open({ nodes: 3, replicas: 3, flags });
   await rig.stage.loop.advance(61_000);
