@@ -78,7 +78,7 @@ export async function startNodeProcess(options: NodeProcessOptions): Promise<Nod
       metrics: async () => (loopDelay === undefined ? [] : node.metrics(loopDelay())),
       whyNotLive: async () => undefined,
       whyNotReady: async () => node.whyNotReady(),
-      isFailing: async () => node.server.cluster?.isCutOff === true,
+      isFailing: async () => node.server.cluster?.isFailing === true,
       retire: () => node.modules.retire(),
       close: (now) => node.close(now ? 0 : undefined).then(() => lock?.release()),
     };

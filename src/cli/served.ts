@@ -8,7 +8,7 @@ export interface Served {
   whyNotLive(): Promise<string | undefined>;
   /** Resolves to the reason why clients should use another server for now, if there is one. */
   whyNotReady(): Promise<string | undefined>;
-  /** Whether even the clients that are connected should leave, since their commands fail or hang. */
+  /** Whether even the clients that are connected should leave, since their commands fail or hang, or their messages do not come. */
   isFailing(): Promise<boolean>;
   /** Announces that the server is going to stop. */
   retire(): void;

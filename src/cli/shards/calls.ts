@@ -21,7 +21,7 @@ export interface ShardSetup extends Pick<MachineShard, 'count' | 'machineSecret'
 export interface ShardState {
   readonly nodeId: string;
   readonly whyNotReady: string | undefined;
-  readonly isCutOff: boolean;
+  readonly isFailing: boolean;
   /** Whether it stores keys, or writes that it has yet to deliver. */
   readonly holdsData: boolean;
   /** How far the archive is behind its WAL. It is 0 without an archive. */

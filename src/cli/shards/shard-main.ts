@@ -94,7 +94,7 @@ class Shard implements ShardCalls {
     return {
       nodeId: node.server.nodeId,
       whyNotReady: node.whyNotReady(),
-      isCutOff: cluster.isCutOff,
+      isFailing: cluster.isFailing,
       holdsData: node.holdsData(),
       archiveLagMs: node.archiveLagMs(),
       machines: byMachine(members).size,

@@ -220,7 +220,7 @@ export class Supervisor implements Served {
   async isFailing(): Promise<boolean> {
     const states = await this.askAll((channel) => channel.call('state'));
     return states.some(
-      ({ shard, answer, wasServing }) => shard.index < this.options.count && (answer?.isCutOff ?? wasServing),
+      ({ shard, answer, wasServing }) => shard.index < this.options.count && (answer?.isFailing ?? wasServing),
     );
   }
 

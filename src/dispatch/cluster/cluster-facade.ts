@@ -145,6 +145,11 @@ export class ClusterFacade {
     return this.topology !== undefined && !isMajorityOfMachines(this.topology.members, ({ id }) => this.isShown(id));
   }
 
+  /** Whether a load balancer should end this node's connections. A node that is no member gets no published messages. */
+  get isFailing(): boolean {
+    return this.self === 0 || this.isCutOff;
+  }
+
   /** Whether the member is recovering writes that it may have lost. It does not vote in the meantime. */
   isRecovering(id: MemberId): boolean {
     if (id === this.keeper.self) return this.isSelfRecovering();
