@@ -6,11 +6,13 @@
 import Bull from 'bull';
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { nodeRedisSentinel } from '../support/node-redis-sentinel.ts';
 import type { Address } from '../support/server-process.ts';
 import { CELERY, SIDEKIQ, startApplication } from './queue-processes.ts';
 
 export const libraries = ['bullmq', 'bull', 'sidekiq'] as const;
-export type Library = (typeof libraries)[number] | 'celery' | 'pubsub';
+export type Library = (typeof libraries)[number] | 'celery' | 'pubsub' | 'node-redis';
 
 /** A port on loopback, or the addresses of Sentinels. */
 export type Endpoint = number | readonly Address[];
@@ -66,6 +68,7 @@ export async function startLoad(
   if (library === 'bullmq') return await bullmqLoad(endpoints, settings === 'tolerant');
   if (library === 'bull') return await bullLoad(endpoints);
   if (library === 'pubsub') return await pubsubLoad(endpoints);
+  if (library === 'node-redis') return await nodeRedisLoad(endpoints[0]);
   return await startApplication(library === 'sidekiq' ? SIDEKIQ : CELERY, endpoints);
 }
 
@@ -129,6 +132,25 @@ async function pubsubLoad([from, to]: readonly [Endpoint, Endpoint]): Promise<Qu
       publisher.disconnect();
       subscriber.disconnect();
     },
+  };
+}
+
+/** A job is one write, and is done when that is acknowledged. */
+async function nodeRedisLoad(endpoint: Endpoint): Promise<QueueLoad> {
+  const done = new Map<number, number>();
+  const client =
+    typeof endpoint === 'number'
+      ? createClient({ socket: { host: '127.0.0.1', port: endpoint } }).on('error', ignored)
+      : nodeRedisSentinel(endpoint);
+  await client.connect();
+  return {
+    add: (id) => client.set('last-job', id).then(() => count(done, id)),
+    worker: { running: true, output: '' },
+    done,
+    taken: new Map(),
+    mayLose: 0,
+    stateOf: () => Promise.resolve('unknown'),
+    close: async () => await client.destroy(),
   };
 }
 
