@@ -305,7 +305,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     path: 'test/nemesis/applications',
     lane: 'alone',
     runs: ['--healthy 5 --failures 6 --restarts 3'],
-    needs: ['haproxy', 'sidekiq', 'celery', 'network namespaces', 'iptables'],
+    needs: ['haproxy', 'redis-server', 'sidekiq', 'celery', 'network namespaces', 'iptables'],
   }),
   disaster: program({
     about: 'a cluster is lost under load, and restored',

@@ -1,7 +1,10 @@
 /**
- * `npm run suite -- applications`: unchanged Sidekiq, Celery and BullMQ, and a subscriber, on three nodes that are set up as
+ * `npm run suite -- applications`: unchanged Sidekiq, Celery and BullMQ, a subscriber and node-redis, on three nodes that are set up as
  * docs/connecting.md says. No worker may exit, work resumes soon after the application's own node has failed, and
  * otherwise every job is done once while there is a majority.
+ *
+ * No setting gives the BRPOP of a Celery worker a timeout, and the kernel of a frozen node keeps its connection alive. So that
+ * worker may stay at a frozen Sentinel master, but only if its producer leaves, and if it stays at a frozen Redis in the same run.
  */
 
 import assert from 'node:assert/strict';
@@ -27,7 +30,7 @@ import { type QueueLoad, startLoad } from './queue-load.ts';
 
 const HELP = `npm run suite -- applications [options]
   --ways LIST       of haproxy,sentinel,redis (default haproxy,sentinel); redis is Redis with Sentinel, whose pauses are only shown
-  --libraries LIST  of sidekiq,celery,bullmq,pubsub (default all)
+  --libraries LIST  of sidekiq,celery,bullmq,pubsub,node-redis (default all)
   --healthy N       seconds without faults, in which the master must not change (default 600)
   --failures N      pauses and kills of nodes that the applications are not connected to (default 50)
   --outage N        seconds without a majority (default 10)
@@ -57,11 +60,11 @@ const { values } = commandLine(
   ['healthy', 'failures', 'outage', 'restarts', 'rounds', 'seed'],
 );
 const ways = listOf(values.ways, ['haproxy', 'sentinel', 'redis']);
-const libraries = listOf(values.libraries, ['sidekiq', 'celery', 'bullmq', 'pubsub']);
+const libraries = listOf(values.libraries, ['sidekiq', 'celery', 'bullmq', 'pubsub', 'node-redis']);
 const faults = listOf(values.faults, FAULTS);
 enterNamespaces(
   'iptables',
-  ...ways.flatMap((way) => (way === 'sentinel' ? [] : ([way === 'redis' ? 'redis-server' : way] as const))),
+  ...ways.map((way) => (way === 'haproxy' ? way : 'redis-server')),
   ...libraries.filter((name) => name === 'sidekiq' || name === 'celery'),
 );
 
@@ -118,15 +121,15 @@ async function failUsedNode(
 ): Promise<void> {
   const row = (pauses[`${way}, ${fault}`] ??= {});
   const measure = async (stream: JobStream): Promise<void> => {
-    const pauseMs = await stream.longestPauseMs(FAULT_MS);
+    const [pauseMs, producerMs] = await Promise.all([
+      stream.longestPauseMs(FAULT_MS, 'worker'),
+      stream.longestPauseMs(FAULT_MS, 'producer'),
+    ]);
     row[stream.library] = Math.max(row[stream.library] ?? 0, Math.round(pauseMs / 100) / 10);
-    if (pauseMs <= MAX_PAUSE_MS || way === 'redis') return;
-    // No setting gives the worker's BRPOP or its health check a timeout, and the kernel of a frozen node keeps the connection alive.
-    if (way === 'sentinel' && fault === 'frozen' && stream.library === 'celery') {
-      console.log('  KNOWN  celery: its worker stays at the frozen node, as it does with --ways redis');
-      return;
-    }
-    console.log(`  FAILED ${stream.library}: no work was done for ${Math.round(pauseMs)} ms`);
+    const isComparedWithRedis = way === 'sentinel' && fault === 'frozen' && stream.library === 'celery';
+    const [what, ms] = isComparedWithRedis ? ['no job was added', producerMs] : ['no work was done', pauseMs];
+    if (ms <= MAX_PAUSE_MS || way === 'redis') return;
+    console.log(`  FAILED ${stream.library}: ${what} for ${Math.round(ms)} ms`);
     process.exitCode = 1;
   };
   await inflict(fault, { deployment, bridge, machine: await deployment.used() }, () =>
@@ -143,7 +146,7 @@ const PHASES = [
   { size: Number(values.restarts), what: 'graceful restarts', run: restartUsedNodes, isExact: true },
 ];
 
-async function runThrough(way: (typeof ways)[number]): Promise<void> {
+async function runThrough(way: (typeof ways)[number], chosen = { libraries, faults }): Promise<void> {
   const deployment = await (way === 'redis' ? deployRedis(bridge) : deployKvorum(bridge, way));
   const loads: QueueLoad[] = [];
   const streams: JobStream[] = [];
@@ -157,7 +160,7 @@ async function runThrough(way: (typeof ways)[number]): Promise<void> {
   };
   try {
     await deployment.allReady();
-    for (const library of libraries) {
+    for (const library of chosen.libraries) {
       const load = await startLoad(library, [deployment.endpoint, deployment.endpoint], 'default');
       loads.push(load);
       streams.push(new JobStream(library, load));
@@ -166,7 +169,7 @@ async function runThrough(way: (typeof ways)[number]): Promise<void> {
     for (const { size, what, run, isExact } of way === 'redis' ? [] : PHASES)
       if (size > 0) await judge(`${size} ${what}`, run(deployment, size), isExact);
     for (let round = 0; round < Number(values.rounds); round++)
-      for (const fault of faults)
+      for (const fault of chosen.faults)
         await judge(`their own node is ${fault}`, failUsedNode(deployment, streams, way, fault), false);
   } finally {
     await Promise.all(loads.map((load) => load.close()));
@@ -174,7 +177,19 @@ async function runThrough(way: (typeof ways)[number]): Promise<void> {
   }
 }
 
+async function compareCeleryWithRedis(): Promise<void> {
+  const hasStayed = (way: string): boolean => 1000 * (pauses[`${way}, frozen`]?.['celery'] ?? 0) > MAX_PAUSE_MS;
+  if (!hasStayed('sentinel')) return;
+  if (!ways.includes('redis')) await runThrough('redis', { libraries: ['celery'], faults: ['frozen'] });
+  if (hasStayed('redis')) console.log('  ok     celery: its worker stays at a frozen master of Redis too');
+  else {
+    console.log('  FAILED celery: its worker leaves a frozen master of Redis, but not one of Kvorum');
+    process.exitCode = 1;
+  }
+}
+
 for (let i = values.busy ? availableParallelism() : 0; i > 0; i--) new Worker('for (;;);', { eval: true }).unref();
 for (const way of ways) await runThrough(way);
+await compareCeleryWithRedis();
 console.log(`The longest pauses in seconds, during faults of ${FAULT_MS / 1000} seconds:`);
 console.table(pauses, libraries);

@@ -15,6 +15,7 @@ export class JobStream {
   readonly library: Library;
   private readonly load: QueueLoad;
   private lastId = 0;
+  private acknowledged = 0;
 
   constructor(library: Library, load: QueueLoad) {
     this.library = library;
@@ -36,7 +37,10 @@ export class JobStream {
       const startMs = performance.now();
       const timeout = sleep(PATIENCE_MS, undefined, { ref: false }).then(() => Promise.reject(new Error('no answer')));
       await Promise.race([load.add(id), timeout]).then(
-        () => added.push(id),
+        () => {
+          added.push(id);
+          this.acknowledged++;
+        },
         (error: unknown) => errors.push(String(error)),
       );
       longestMs = Math.max(longestMs, performance.now() - startMs);
@@ -71,14 +75,15 @@ export class JobStream {
     return false;
   }
 
-  /** Watches for `ms`, and returns the longest time in which no job was done. */
-  async longestPauseMs(ms: number): Promise<number> {
+  /** Watches for `ms`, and returns the longest time in which no job was done, or none was added. */
+  async longestPauseMs(ms: number, of: 'worker' | 'producer'): Promise<number> {
+    const progress = (): number => (of === 'worker' ? this.load.done.size : this.acknowledged);
     const startMs = performance.now();
-    let last = { count: this.load.done.size, atMs: startMs };
+    let last = { count: progress(), atMs: startMs };
     let longestMs = 0;
     while (performance.now() - startMs < ms) {
       await sleep(PAUSE_MS);
-      const now = { count: this.load.done.size, atMs: performance.now() };
+      const now = { count: progress(), atMs: performance.now() };
       longestMs = Math.max(longestMs, now.atMs - last.atMs);
       if (now.count > last.count) last = now;
     }
