@@ -62,10 +62,16 @@ function objectionToNewPeer(record: CentreRecord, other: CentreRecord): string |
   return record.peers.length < MAX_PEERS ? undefined : `at most ${MAX_PEERS + 1} centres can be linked`;
 }
 
-/** Adopts the other centre, its peers and the centres that it has forgotten. Requires: there is no objection. */
+/**
+ * Adopts the other centre and the centres that it has forgotten, and its peers once this centre is among them.
+ * Requires: there is no objection.
+ */
 export function meet(record: CentreRecord, other: CentreRecord): CentreRecord {
   let next = adopt(record, { id: other.id, name: other.name, learned: [] });
   for (const id of other.forgotten) next = forget(next, id);
+  // Until the other centre has adopted this one, it may forget a peer and then refuse all who are linked with that peer.
+  // This centre could then not hear of the forgetting, and would be refused for ever.
+  if (peerOf(other, record.id) === undefined) return next;
   for (const peer of other.peers) next = adopt(next, peer);
   return next;
 }

@@ -58,7 +58,7 @@ void test('an absent centre holds the floor until all others have forgotten it',
 void test('a joining centre gives up its own floor, and adopts that of the others', () => {
   const group = rounds(linked(1, 2), 100);
   const [lone] = rounds([newRecord(3, 'c3')], 500) as [CentreRecord];
-  const joiner = meet(lone, group[0] as CentreRecord);
+  const joiner = meet(lone, meet(group[0] as CentreRecord, lone));
   assert.deepEqual([lone.progress.floor, joiner.progress.floor], [500, 0]);
   const after = rounds([joiner, ...group.map((record) => meet(record, joiner))], 600, { compared: 0 });
   assert.deepEqual(

@@ -226,6 +226,26 @@ scenario('a forgotten centre stays out, and what it had sent to one peer spreads
   await assertRefused(world, a, `KV.LINK ADD c ${addressOf(c)}`, /was forgotten here/);
 });
 
+scenario('a new centre is not refused because a lost one is forgotten while its link is being added', async (seed) => {
+  const { world, a, b } = await pair(seed);
+  const lost = await world.open('lost');
+  await world.link(a, lost);
+  await world.insist(lost, 'SADD', 'crdt:cart', 'kept');
+  await world.converge([a, b, lost]);
+  lost.machines[0]?.end('killed');
+  const fresh = await world.open('fresh');
+
+  // The new centre gets a greeting that still names the lost one. Its answer arrives after the FORGET.
+  for (const to of [a, b]) world.eachPath(fresh, to, (x, y) => world.network.lag(x, y, 400_000));
+  const added = world.send(b.machines[0] as Machine, [['KV.LINK', 'ADD', 'fresh', addressOf(fresh)]]);
+  const isGreeted = async (): Promise<boolean> => (await world.linksOf(fresh)).length > 0;
+  assert.ok(await world.reaches(isGreeted, { withinMs: 10_000, stepMs: 5 }));
+  await world.insist(b, 'KV.LINK', 'FORGET', 'lost');
+  assert.equal(await world.loop.settle(added), 'OK');
+  await world.converge([a, b, fresh]);
+  assert.deepEqual(await world.ask(fresh, 'SMEMBERS', 'crdt:cart'), ['kept']);
+});
+
 longScenario('a node of a linked cluster loses its disk, and replaces its former self', async (seed) => {
   const { world, a, b } = await pair(seed, true);
   // The link was given the address of the first machine.
