@@ -1,6 +1,6 @@
 /**
  * The leases that this node has heard of, but that its replica does not show: it is no replica of their slots, or their
- * journal is not open yet. A wrong entry costs one round trip, after which it is forgotten.
+ * journal is not open yet. A wrong entry costs one round trip, after which it is forgotten, or corrected by the leaseholder.
  */
 
 import type { MemberId } from '../../cluster/member.ts';

@@ -241,6 +241,15 @@ export class Leases implements RowLeases, WorkLeases {
   }
 
   /**
+   * Such work is postponed, since its origin could not find its outcome. The lease takes it in the end, so the origin would
+   * never doubt what it has heard.
+   */
+  correct(slot: number, { origin, anchor }: { readonly origin: MemberId; readonly anchor: number }): void {
+    const home = this.leaseAt(slot)?.span.home;
+    if (home !== undefined && home !== anchor && home !== slot) this.advertise(slot, this.deps.view.nameOf(origin));
+  }
+
+  /**
    * Takes over a single-key write to a leased slot: queues the write here, or has it passed on to the leaseholder.
    * Returns false if the `Coordinator` must propose the write itself. If another node has a lease on the slot, that
    * proposal causes the lease to be closed.

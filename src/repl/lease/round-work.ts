@@ -52,6 +52,8 @@ export interface WorkLeases {
   noteAnswer(lease: LeaseAddress, isTaken: boolean): void;
   /** Tells a member that is no replica of the slot's lease, if there is one. */
   advertise(slot: number, to: NodeName): void;
+  /** Advertises this node's lease on the slot to the origin of some work, if that has assumed another home slot. */
+  correct(slot: number, assumed: { readonly origin: MemberId; readonly anchor: number }): void;
   readonly starter: LeaseStarter;
 }
 

@@ -192,6 +192,7 @@ export class CommandRelay implements ParcelReceiver {
   serve(payload: Uint8Array, answer: Answer, tracked: TrackedRequest | undefined): void {
     const parcel = decodeParcel(payload, this);
     const held = new HeldParcel(this.runs, parcel, { answer, tracked });
+    if (tracked !== undefined) this.leases?.correct(held.slot, tracked);
     let fetches: Promise<unknown>[] | undefined;
     for (const { steps } of parcel.requests) {
       for (const step of steps) {
