@@ -16,6 +16,8 @@ export const thresholds = {
   wide: 32,
   /** It also starts after this many writes have met another write of their key at one coordinator. */
   collisions: 32,
+  /** No lease starts for this long after an eventual write in its slots, since the next one would end it. */
+  quietMs: LEASE_LIMITS.maxGapMs as number,
 };
 
 /**

@@ -18,7 +18,7 @@ import type { RowLeases } from '../coordinator/coordinator-deps.ts';
 import type { RowTask } from '../coordinator/row-tasks.ts';
 import { memberWithActor } from '../register/actors.ts';
 import { type Span, spanOfSlot, wideSpan, type WideSpans, withSlots } from '../replica/span.ts';
-import { LeaseDemand } from './lease-demand.ts';
+import { LeaseDemand, thresholds } from './lease-demand.ts';
 import { type LeaseDeps, limitMs } from './lease-deps.ts';
 import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
@@ -331,6 +331,7 @@ export class Leases implements RowLeases, WorkLeases {
     const { view, replica } = this.deps;
     const replicas = view.replicas(span.home);
     if (this.leases.size >= MAX_LEASES || !this.mayOpen(span, replicas)) return;
+    if (replica.eventualTimes.hasWithin(span.ranges, thresholds.quietMs)) return;
     // A journal without a holder has to be revoked first, and an attempt here would hold that up.
     if (replica.journals.leaseholderOf(span.home) !== undefined && this.leaseholderOf(span.home) === undefined) {
       replica.journals.end(span.home);

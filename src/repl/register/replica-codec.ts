@@ -205,6 +205,10 @@ export function isDigestRequest(payload: Uint8Array, start: number, end: number)
   return nameEndOf(payload, start, end) === end - 1 && payload[end - 1] === 1;
 }
 
+export function isEventualRequest(payload: Uint8Array, start: number): boolean {
+  return ((payload[start] as number) & kindFlag.EVENTUAL) !== 0;
+}
+
 /** The offsets of the fields of an encoded ACCEPT. */
 export class AcceptPlaces {
   nameStart = 0;

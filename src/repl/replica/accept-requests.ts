@@ -9,6 +9,7 @@
 import { pooledCopy } from '../../util/bytes.ts';
 import type { Store } from '../../engine/store.ts';
 import { lookup } from '../../engine/store.ts';
+import type { EventualTimes } from './eventual-times.ts';
 import { decodeJournal } from './journal-state.ts';
 import type { ReplicaJournals } from './replica-journals.ts';
 import type { Acceptor, AcceptVerdict } from '../register/acceptor.ts';
@@ -36,6 +37,7 @@ export interface AcceptRequestsOptions {
   readonly acceptor: Acceptor;
   readonly marks: MarkApply;
   readonly journals: ReplicaJournals;
+  readonly eventualTimes: EventualTimes;
   readonly copies: RowCopies | undefined;
   readonly deferred: DeferredRequests;
   /** Counters since the process started. */
@@ -70,6 +72,7 @@ export class AcceptRequests {
     }
     if (deferred.forEngine(request, epoch, answer, group)) return;
     const { row, ballot, value, builtOn } = request;
+    if (request.isEventual === true) this.options.eventualTimes.note(slotOfRow(row));
     // The state is decoded before the acceptor runs, so that a malformed request fails without changing the row's
     // promise.
     const state = value === undefined ? undefined : decodeRowState(value);

@@ -46,7 +46,8 @@ import { type Hlc, MAX_AHEAD_MS } from '../../keyspace/versions/hlc.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
 import { isMarkRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
-import { ACCEPTED_BYTES, nameEndOf, nameStartOf, slotOfRequest } from '../register/replica-codec.ts';
+import { ACCEPTED_BYTES, isEventualRequest, nameEndOf, nameStartOf, slotOfRequest } from '../register/replica-codec.ts';
+import { EventualTimes } from './eventual-times.ts';
 import { ReplicaJournals } from './replica-journals.ts';
 import { MarkApply } from './mark-apply.ts';
 import { type DirectBase, OwnProposals, type Wanted } from './own-proposals.ts';
@@ -140,6 +141,7 @@ export class Replica {
   readonly remembered: HeldRows;
   /** The replica's side of leases: the journals that are open for its slots. */
   readonly journals: ReplicaJournals;
+  readonly eventualTimes: EventualTimes;
   /** Streams large collections to other nodes. */
   readonly source: CopySource;
   readonly deltaSource: DeltaSource;
@@ -228,7 +230,9 @@ export class Replica {
       ask: (request, epoch, answer) => this.ask(request, epoch, answer),
       unableFor: (error) => this.unableFor(error),
     });
+    this.eventualTimes = new EventualTimes(env.clock);
     this.requests = new RowRequests({
+      eventualTimes: this.eventualTimes,
       store,
       proposals,
       rows: this.rows,
@@ -439,6 +443,7 @@ export class Replica {
     else if (this.takesWritesWithin(0) && plain.accept(bytes, start, end)) this.counts.accepts++;
     else return undefined;
     if (plain.sequence > group.sequence) group.sequence = plain.sequence;
+    if (digest === undefined && isEventualRequest(bytes, start)) this.eventualTimes.note(slotOfRequest(bytes, start));
     if (digest === undefined && !this.history.isEmpty)
       this.history.wrote(latin1(bytes, nameStartOf(start), nameEndOf(bytes, start, end)));
     return digest ?? ACCEPTED_BYTES;

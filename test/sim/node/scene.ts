@@ -171,6 +171,8 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
   const scene = new Scene(options, swarm, formation);
   thresholds.wide = swarm.hasWideJournals ? 2 : Infinity;
   thresholds.collisions = swarm.hasWideJournals ? 6 : Infinity;
+  // Eventual writes must meet open leases here.
+  thresholds.quietMs = 0;
   Object.assign(gatherLimits, USUAL_GATHERING, swarm.gathers === true ? EAGER_GATHERING : {});
   const unhandled = (reason: unknown): void => scene.threw(reason);
   process.on('unhandledRejection', unhandled);
