@@ -1,4 +1,5 @@
 # Alerts for a Kvorum cluster. Prometheus: rule_files: [alerts.yml]. See docs/monitoring.md.
+# The Helm chart has a copy, packaging/helm/kvorum/files/alerts.yml.
 groups:
   - name: kvorum
     rules:

@@ -281,6 +281,38 @@ async function options(release: Release): Promise<void> {
   await flushAndRestore(release, kept);
 }
 
+/** Installs the chart anew with TLS set through "config", the only way in chart 0.5, and shrinks the cluster. */
+async function configTls(release: Release): Promise<void> {
+  await release.load.stop();
+  release.isInstalled = false;
+  await release.follow('Uninstalling');
+  const values = {
+    nodes: 4,
+    config: [
+      'port 0',
+      'tls-port 6379',
+      'tls-cluster yes',
+      'tls-auth-clients optional',
+      'tls-cert-file /tls/cert',
+      'tls-key-file /tls/key',
+      'tls-ca-cert-file /tls/ca',
+    ].join('\n'),
+    extraVolumes: [{ name: 'tls', secret: { secretName: 'own-tls' } }],
+    extraVolumeMounts: [{ name: 'tls', mountPath: '/tls' }],
+  };
+  const files = { cert: trusted.cert, key: trusted.key, ca: trusted.ca, 'values.json': JSON.stringify(values) };
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(release.folder, name), content);
+  await release.shell('kubectl create secret generic own-tls --from-file=cert --from-file=key --from-file=ca');
+  release.authority = trusted.ca;
+  release.shards = 1;
+  await release.install(manualCommands('Kubernetes').replace(/^helm install .*/, '$& --values values.json'), {
+    pods: 4,
+  });
+  await release.follow('Growing and shrinking', 1);
+  await release.settle(3);
+  await untilClaims(release, 3);
+}
+
 /** The archiver runs from `backup` to `restore`, so its archive must outlast all between them. */
 export const SCENARIOS = {
   upgrade: { run: upgrade },
@@ -295,4 +327,5 @@ export const SCENARIOS = {
   size: { run: size },
   restore: { run: restore },
   options: { run: options },
+  'config-tls': { run: configTls },
 } as const satisfies Record<string, Scenario>;

@@ -7,28 +7,50 @@ import { test } from 'node:test';
 import { parseAllDocuments, stringify } from 'yaml';
 import { Config } from '../../src/config/config.ts';
 import { parseLine } from '../../src/config/config-file.ts';
+import { builtRelease } from '../released/build.ts';
+import { releasesFrom } from '../released/release.ts';
 import { scratch } from '../support/scratch.ts';
 import { CHECKOUT, run } from './sandbox.ts';
 
-const CHART = join(CHECKOUT, 'packaging/helm/kvorum');
+const FOLDER = 'packaging/helm/kvorum';
+
+/** A copy shows that the chart needs nothing outside its folder. */
+const CHART = copyOfChart();
 const EVERYTHING =
   'backup.bucket=s3://b/f,backup.schedule=@daily,archiver.enabled=true,tls.existingSecret=t,shards=auto,sentinel.enabled=true,' +
   'monitoring.serviceMonitor=true,monitoring.alerts=true,networkPolicy.enabled=true,tools.existingSecret=x';
+
+interface Pod {
+  readonly containers: { command: string[]; volumeMounts: { name: string; mountPath: string; subPath?: string }[] }[];
+  readonly volumes: { name: string; secret?: { secretName: string }; configMap?: { name: string } }[];
+}
 
 interface Manifest {
   readonly kind: string;
   readonly metadata: { readonly name: string };
   readonly data?: Record<string, string>;
   readonly stringData?: Record<string, string>;
-  readonly spec?: { selector?: unknown; updateStrategy?: unknown };
+  readonly spec?: Partial<Record<'selector' | 'updateStrategy' | 'serviceName' | 'volumeClaimTemplates', unknown>> & {
+    template?: { spec: Pod };
+  };
   readonly rules?: Record<'verbs' | 'resources' | 'resourceNames', string[]>[];
 }
 
-async function render(flags: readonly string[], chart = CHART): Promise<(kind: string, name?: string) => Manifest> {
+function copyOfChart(): string {
+  const chart = join(scratch(), 'kvorum');
+  cpSync(join(CHECKOUT, FOLDER), chart, { recursive: true, verbatimSymlinks: true });
+  return chart;
+}
+
+async function manifestsOf(flags: readonly string[], chart: string): Promise<Manifest[]> {
   const text = await run('helm', ['template', 'kvorum', chart, ...flags]);
-  const manifests = parseAllDocuments(text).map((document) => document.toJS() as Manifest | null);
+  return parseAllDocuments(text).flatMap((document) => (document.toJS() as Manifest | null) ?? []);
+}
+
+async function render(flags: readonly string[], chart = CHART): Promise<(kind: string, name?: string) => Manifest> {
+  const manifests = await manifestsOf(flags, chart);
   return (kind, name = 'kvorum') =>
-    manifests.find((each) => each?.kind === kind && each.metadata.name === name) ?? assert.fail(`no ${kind} ${name}`);
+    manifests.find((each) => each.kind === kind && each.metadata.name === name) ?? assert.fail(`no ${kind} ${name}`);
 }
 
 void test('the chart passes its linter', async () => {
@@ -62,16 +84,70 @@ void test('on every Kubernetes version, only evictions stop the pods of the char
   }
 });
 
-void test('the values of chart 0.5 suffice, as after --reuse-values, and add no directive', async () => {
-  const chart = join(scratch(), 'kvorum');
-  cpSync(CHART, chart, { recursive: true });
-  const released = await run('git', ['-C', CHECKOUT, 'show', 'c29f7863:packaging/helm/kvorum/values.yaml']);
-  writeFileSync(join(chart, 'values.yaml'), released);
-  for (const each of [chart, CHART]) {
-    const find = await render(['--set', 'config=hz 20'], each);
-    assert.equal(find('ConfigMap').data?.['directives']?.trim(), 'hz 20');
+for (const release of releasesFrom('53a3ffc2')) {
+  void test(`the values of chart ${release} suffice, as after --reuse-values, and its objects can be upgraded`, async () => {
+    const released = join(builtRelease(release), FOLDER);
+    const chart = copyOfChart();
+    cpSync(join(released, 'values.yaml'), join(chart, 'values.yaml'));
+    for (const each of [chart, CHART]) {
+      const find = await render(['--set', 'config=hz 20'], each);
+      assert.equal(find('ConfigMap').data?.['directives']?.trim(), 'hz 20');
+    }
+    (await render(['--set', EVERYTHING], chart))('Deployment', 'kvorum-archiver');
+
+    // Kubernetes refuses to change these fields.
+    const fixed = ({ spec }: Manifest): unknown[] => [spec?.selector, spec?.serviceName, spec?.volumeClaimTemplates];
+    const find = await render([], chart);
+    for (const before of (await manifestsOf([], released)).filter(({ spec }) => spec !== undefined))
+      assert.deepEqual(fixed(find(before.kind, before.metadata.name)), fixed(before));
+  });
+}
+
+void test('with TLS in "config", the tools get its files and no other volume', async () => {
+  const values = {
+    config: `port 0
+      TLS-Port 6379
+      tls-cert-file /secrets/node.crt
+      tls-key-file /secrets/node.key
+      tls-client-cert-file "/secrets/client.crt"
+      tls-client-key-file /secrets/client.key
+      # tls-ca-cert-file /old.crt
+      tls-ca-cert-file /ca.crt`,
+    extraVolumes: [
+      { name: 'secrets', secret: { secretName: 'keys' } },
+      { name: 'ca', configMap: { name: 'authority' } },
+      { name: 'other', persistentVolumeClaim: { claimName: 'other' } },
+    ],
+    extraVolumeMounts: [
+      { name: 'secrets', mountPath: '/secrets' },
+      { name: 'ca', mountPath: '/ca.crt', subPath: 'root' },
+      { name: 'other', mountPath: '/sec' },
+    ],
+    backup: { bucket: 's3://b/f' },
+    archiver: { enabled: true },
+  };
+  const file = join(scratch(), 'values.yaml');
+  writeFileSync(file, stringify(values));
+  const find = await render(['--values', file]);
+  for (const { spec } of [find('Job', 'kvorum-prepare'), find('Deployment', 'kvorum-archiver')]) {
+    const { containers: [tool] = [], volumes = [] } = spec?.template?.spec ?? {};
+    const { command, volumeMounts } = tool ?? assert.fail('no container');
+    const sourceOf = (flag: string): unknown[] => {
+      const path = command[command.indexOf(flag) + 1] ?? '';
+      const mount = volumeMounts.find(({ mountPath }) => `${path}/`.startsWith(`${mountPath}/`)) ?? assert.fail(flag);
+      const { secret, configMap } = volumes.find(({ name }) => name === mount.name) ?? assert.fail(mount.name);
+      return [secret?.secretName ?? configMap?.name, mount.subPath ?? path.slice(mount.mountPath.length + 1)];
+    };
+    assert.deepEqual(['--cacert', '--cert', '--key'].map(sourceOf), [
+      ['authority', 'root'],
+      ['keys', 'client.crt'],
+      ['keys', 'client.key'],
+    ]);
+    assert.equal(new Set(volumes.map(({ name }) => name)).size, volumes.length);
+    assert.doesNotMatch(JSON.stringify(volumes), /other/);
   }
-  (await render(['--set', EVERYTHING], chart))('Deployment', 'kvorum-archiver');
+  const beside = await render(['--set', 'config=tls-port 6380']);
+  assert.doesNotMatch(JSON.stringify(beside('Job', 'kvorum-prepare')), /--tls|--cacert/);
 });
 
 void test('backups without exactly one place are refused', async () => {

@@ -135,6 +135,6 @@ podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 
-# For the nodes, for example to mount files that "config" names.
+# For the nodes, for example to mount files that "config" names. The pods of the tools get those that hold the files for TLS.
 extraVolumes: []
 extraVolumeMounts: []

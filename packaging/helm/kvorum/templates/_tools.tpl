@@ -4,8 +4,56 @@ app.kubernetes.io/name: kvorum-tool
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/*
+The files with which a tool connects to the port 6379, by their flags and with their paths in a node's pod. There are none
+if that port has no TLS. They are read from the directives, since TLS may be set through "tls" or through "config".
+*/}}
+{{- define "kvorum.tlsFiles" -}}
+{{- $set := dict }}
+{{- range include "kvorum.directives" . | splitList "\n" }}
+{{- $words := regexSplit `\s+` (trim .) 2 }}
+{{- $_ := set $set (first $words | lower) (last $words | trimAll `"'`) }}
+{{- end }}
+{{- $files := dict }}
+{{- if eq (get $set "tls-port") "6379" }}
+{{- $_ := set $files "--cacert" (get $set "tls-ca-cert-file") }}
+{{- $own := ternary "tls" "tls-client" (empty (get $set "tls-client-cert-file")) }}
+{{- $_ := set $files "--cert" (get $set (print $own "-cert-file")) }}
+{{- $_ := set $files "--key" (get $set (print $own "-key-file")) }}
+{{- end }}
+{{- toJson $files }}
+{{- end -}}
+
 {{- define "kvorum.tlsFlags" -}}
---cacert /etc/kvorum/certificates/ca.crt --cert /etc/kvorum/certificates/tls.crt --key /etc/kvorum/certificates/tls.key
+{{- with include "kvorum.tlsFiles" . | fromJson }} --tls{{ range $flag, $path := . }}{{ with $path }} {{ $flag }} {{ . }}{{ end }}{{ end }}{{ end }}
+{{- end -}}
+
+{{/*
+What a tool's pod needs for TLS: its "flags", and the "volumes" and "mounts" of those among extraVolumes that have the files.
+They get other names and paths than in a node's pod, so that they cannot collide with the tool's own.
+*/}}
+{{- define "kvorum.toolTls" -}}
+{{- $files := include "kvorum.tlsFiles" . | fromJson }}
+{{- $flags := ternary list (list "--tls") (empty $files) }}
+{{- $mounts := dict }}
+{{- $volumes := dict }}
+{{- range $flag, $path := $files }}
+{{- $shown := $path }}
+{{- range $mount := $.Values.extraVolumeMounts }}
+{{- if hasPrefix (print (clean $mount.mountPath) "/") (print $path "/") }}
+{{- $shown = print "/node" $path }}
+{{- range $i, $volume := $.Values.extraVolumes }}
+{{- if eq $volume.name $mount.name }}
+{{- $name := printf "extra-%d" $i }}
+{{- $_ := set $mounts $mount.mountPath (merge (dict "name" $name "mountPath" (print "/node" $mount.mountPath) "readOnly" true) $mount) }}
+{{- $_ := set $volumes $name (merge (dict "name" $name) (deepCopy $volume) (ternary (dict "secret" (dict "optional" true)) dict (hasKey $volume "secret"))) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if $path }}{{ $flags = concat $flags (list $flag $shown) }}{{ end }}
+{{- end }}
+{{- toJson (dict "flags" $flags "mounts" $mounts "volumes" $volumes) }}
 {{- end -}}
 
 {{/*
@@ -20,7 +68,8 @@ The template of such a pod. It takes "root", the context; "task", its name; "pro
 {{- $tls := ($values.tls).existingSecret }}
 {{- $command := .command }}
 {{- if $login }}{{ $command = append $command "--user=$(KVORUM_USER)" }}{{ end }}
-{{- if $tls }}{{ $command = concat $command (splitList " " (include "kvorum.tlsFlags" .root)) }}{{ end }}
+{{- $toolTls := include "kvorum.toolTls" .root | fromJson }}
+{{- $command = concat $command $toolTls.flags }}
 {{- if $backup.encryptionSecret }}{{ $command = append $command "--encryption-key-file=/encryption/key" }}{{ end }}
 {{- if not .account }}
 {{- $server := printf "--server=%s.%s.svc:6379" $name .root.Release.Namespace }}
@@ -67,6 +116,9 @@ spec:
         {{- if $tls }}
         - { name: certificates, mountPath: /etc/kvorum/certificates, readOnly: true }
         {{- end }}
+        {{- range $toolTls.mounts }}
+        - {{ toJson . }}
+        {{- end }}
         {{- if $backup.encryptionSecret }}
         - { name: encryption, mountPath: /encryption, readOnly: true }
         {{- end }}
@@ -80,6 +132,9 @@ spec:
     - { name: scratch-files, emptyDir: {} }
     {{- with $tls }}
     - { name: certificates, secret: { secretName: {{ quote . }}, optional: true } }
+    {{- end }}
+    {{- range $toolTls.volumes }}
+    - {{ toJson . }}
     {{- end }}
     {{- with $backup.encryptionSecret }}
     - { name: encryption, secret: { secretName: {{ quote . }} } }
