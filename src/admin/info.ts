@@ -82,10 +82,10 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
 ]);
 
 /** The built-in sections, and then one for each module that has fields. */
-function sectionsOf(server: Server): ReadonlyMap<string, Section> {
+function sectionsOf(server: Server, client: Client | undefined): ReadonlyMap<string, Section> {
   const ofModules = (server.modules?.sections ?? []).map(({ name, fields }): [string, Section] => [
     name,
-    { title: name.charAt(0).toUpperCase() + name.slice(1), isDefault: true, fields },
+    { title: name.charAt(0).toUpperCase() + name.slice(1), isDefault: true, fields: () => fields(client) },
   ]);
   return new Map([...SECTIONS, ...ofModules]);
 }
@@ -125,7 +125,7 @@ export function asksFor(args: Args, section: string): boolean {
 
 /** The reply of INFO to these arguments. */
 export function infoOf(server: Server, args: Args, client?: Client): string {
-  const sections = client !== undefined && isGuest(server.config, client) ? GUEST_SECTIONS : sectionsOf(server);
+  const sections = client !== undefined && isGuest(server.config, client) ? GUEST_SECTIONS : sectionsOf(server, client);
   const names = wanted(args, sections);
   const texts = [...sections]
     .filter(([name]) => names.has(name))

@@ -7,6 +7,7 @@ import type { Answer } from '../tools/ask-server.ts';
 import { findingsOf } from '../tools/status/findings.ts';
 import {
   fieldsIn,
+  hasUntagged,
   hotKeysIn,
   infoCommand,
   isThere,
@@ -74,14 +75,14 @@ async function askNode(
   const run = (commands: Batch['commands']): Promise<readonly Value[]> =>
     source.run({ ...at, commands }).catch((error: unknown) => [{ error: messageOf(error) }]);
   const [info, latency = null, clusterInfo, slow, hot] = await run([infoCommand(member), ...NODE_COMMANDS]);
-  // A member with an earlier release refuses a whole batch for a command that it does not know.
-  const [untagged] = member === undefined || isFailure(info) ? [] : await run([['KV.UNTAGGED']]);
+  const fields = fieldsIn(answerOf(info));
+  const [untagged] = hasUntagged(fields) ? await run([['KV.UNTAGGED']]) : [];
   const isGone = member !== undefined && !isThere({ member });
   const refusal = isFailure(info) ? info.error : undefined;
   const facts: NodeFacts = {
     address: member?.address ?? source.address,
     member,
-    info: fieldsIn(answerOf(info)),
+    info: fields,
     clusterState: fieldsIn(answerOf(clusterInfo)).get('cluster_state'),
     contact: refusal === undefined ? 'answers' : isGone ? 'absent' : 'refuses',
     failure: refusal !== undefined && isGone ? `it is ${absence(member)}` : refusal,

@@ -34,7 +34,10 @@ export type BusExposure = 'none' | 'local-processes' | 'client-certificates';
 export interface ModuleServices {
   refusal(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined;
   whyNotReady(): string | undefined;
-  readonly sections: readonly { readonly name: string; fields(): readonly (readonly [string, string | number])[] }[];
+  readonly sections: readonly {
+    readonly name: string;
+    fields(client?: Client): readonly (readonly [string, string | number])[];
+  }[];
 }
 
 /** The definitions of the search indexes. */

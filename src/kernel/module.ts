@@ -32,8 +32,8 @@ export interface Duties {
   close?(): void | Promise<void>;
   /** May refuse a request that has passed the access rules. It does not see the commands that a script calls. */
   gate?(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined;
-  /** The fields of the INFO section that has the module's name. */
-  info?(): InfoFields;
+  /** The fields of the INFO section that has the module's name. `client` is the one that asks. */
+  info?(client?: Client): InfoFields;
   /** The module's metrics for Prometheus. */
   metrics?(): readonly Metric[];
   /** Returns why a load balancer should send clients to another node for now. */

@@ -38,6 +38,12 @@ export function denialOf(config: Config, user: AclUser, { name, command, args }:
   return user.denial(name, command, args, limitsKeyspace(config));
 }
 
+/** Whether the client may make this call. Nothing is recorded. */
+export function permits(config: Config, client: Client, call: NamedCall): boolean {
+  const user = userOf(client);
+  return user === undefined || denialOf(config, user, call) === undefined;
+}
+
 /** Returns the error if the client may not make this call, and records it in ACL LOG. */
 export function deny(
   server: AccessServer,

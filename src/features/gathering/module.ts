@@ -2,8 +2,12 @@
 
 import { single } from '../../admin/metrics/exposition.ts';
 import { ADMIN, plainRow } from '../../admin/server-row.ts';
+import { Args } from '../../commands/args.ts';
 import { MapReply } from '../../commands/reply.ts';
+import { permits } from '../../dispatch/acl/access.ts';
 import { mayRead } from '../../dispatch/acl/key-access.ts';
+import type { Client } from '../../dispatch/client.ts';
+import type { Server } from '../../dispatch/server-state.ts';
 import { defineClusterModule } from '../../kernel/module.ts';
 import { USED_TOGETHER } from '../../routing/used-together.ts';
 import { bytesOf } from '../../util/bytes.ts';
@@ -11,6 +15,16 @@ import { movesModule } from '../../wiring/moves/module.ts';
 import { topologyModule } from '../../wiring/topology/module.ts';
 import { FOOTPRINTS, Gatherer } from './gatherer.ts';
 import { gatherLimits } from './limits.ts';
+import type { UntaggedPrefix } from './untagged-prefixes.ts';
+
+const UNTAGGED = 'kv.untagged';
+
+function mayAsk(server: Server, client: Client): boolean {
+  const command = server.findCommand(UNTAGGED);
+  return (
+    command !== undefined && permits(server.config, client, { name: UNTAGGED, command, args: Args.ofList([UNTAGGED]) })
+  );
+}
 
 export const gatheringModule = defineClusterModule({
   name: 'gathering',
@@ -24,8 +38,14 @@ export const gatheringModule = defineClusterModule({
     jobs.every({ name: 'gathering', intervalMs: () => gatherLimits.windowMs, isDetached: true }, () =>
       gatherer.endWindow(),
     );
+    const shownTo = (client: Client): UntaggedPrefix[] =>
+      gatherer.prefixes.found.filter(({ example }) => mayRead(client, UNTAGGED, example));
     return {
-      prefixes: gatherer.prefixes,
+      shownTo,
+      // Tools send KV.UNTAGGED only if this is not 0, so a user that lacks the command leaves nothing in ACL LOG.
+      info: (client) => [
+        ['untagged_prefixes', client !== undefined && mayAsk(server, client) ? shownTo(client).length : 0],
+      ],
       metrics: () => [
         single(
           'kvorum_gathered_slots_total',
@@ -38,14 +58,14 @@ export const gatheringModule = defineClusterModule({
   },
   commands: (parts) => [
     plainRow('server', {
-      name: 'kv.untagged',
+      name: UNTAGGED,
       arity: 1,
       flags: ADMIN,
       since: '0.6.0',
       summary: 'Returns the prefixes whose keys need a hash tag, by the transactions of this node.',
       run: (_view, _args, { client }) =>
         parts()
-          .prefixes.found.filter(({ example }) => mayRead(client, 'kv.untagged', example))
+          .shownTo(client)
           .map(
             ({ prefix, perSecond }) =>
               new MapReply([

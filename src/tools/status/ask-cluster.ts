@@ -9,6 +9,7 @@ import {
   type ClusterFacts,
   type Contact,
   fieldsIn,
+  hasUntagged,
   hotKeysIn,
   infoCommand,
   isThere,
@@ -59,12 +60,6 @@ function whenRefused(error: unknown): Answer {
   throw error;
 }
 
-/** For a request that only adds detail, and that a user may be denied or an earlier release may not know. */
-function whenDenied(error: unknown): Answer {
-  if (error instanceof RemoteError) return '';
-  throw error;
-}
-
 /** The node took the connection and said nothing: it is busy, or hangs. */
 export class SilentNodeError extends Error {
   override readonly name = 'SilentNodeError';
@@ -109,8 +104,7 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
         ...slowCommandsIn(slow, parts.clock.wallMs(), SLOW),
         // Nodes of an older release do not know it.
         hotKeys: hotKeysIn(await server.call('KV.HOTKEYS').catch(whenRefused)),
-        // A user whose rules were written for an earlier release may lack this command.
-        untagged: untaggedIn(await server.call('KV.UNTAGGED').catch(whenDenied)),
+        untagged: hasUntagged(info) ? untaggedIn(await server.call('KV.UNTAGGED').catch(whenRefused)) : [],
       };
     });
   } catch (error) {

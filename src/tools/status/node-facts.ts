@@ -183,6 +183,11 @@ export function hotKeysIn(reply: Answer): HotKey[] {
   }));
 }
 
+/** Whether the user may run KV.UNTAGGED, and would get anything. A denied attempt would be recorded in ACL LOG. */
+export function hasUntagged(info: NodeFacts['info']): boolean {
+  return numberIn(info, 'untagged_prefixes') > 0;
+}
+
 /** The prefixes in a reply to KV.UNTAGGED. */
 export function untaggedIn(reply: Answer): UntaggedPrefix[] {
   return mapsIn(reply).map((fields) => ({

@@ -8,6 +8,7 @@ import { collectStatus } from '../../../src/console/status.ts';
 import { multi, times } from '../../bench/patterns/pattern.ts';
 import { startMachine } from '../../support/machine-process.ts';
 import { RawClient } from '../../support/raw-client.ts';
+import { kvorum } from '../../support/run-tool.ts';
 import { KVORUM_MAIN } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
@@ -39,6 +40,14 @@ void test('a queue is gathered, and kvorum status names the prefix that needs a 
   assert.deepEqual(stdout.match(/keys with the prefix \S+ need a hash tag/g), [
     'keys with the prefix rq:job: need a hash tag',
   ]);
+
+  // These are the commands that `kvorum status` of release 0.5 needs.
+  const rules = '+info +cluster +client +slowlog +kv.members +kv.hotkeys'.split(' ');
+  await client.call('ACL', 'SETUSER', 'watcher', 'on', '>word', '~*', ...rules);
+  const watched = await kvorum('status', machine.address, '--user', 'watcher', '--pass', 'word');
+  assert.equal(watched.stdout.match(/^\S+ +ok /gm)?.length, 1, watched.stdout + watched.stderr);
+  assert.doesNotMatch(watched.stdout, /hash tag/);
+  for (const each of clients) assert.deepEqual(await each.call('ACL', 'LOG'), []);
 });
 
 void test('the console shows a member that does not know KV.UNTAGGED', async () => {
