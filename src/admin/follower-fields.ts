@@ -18,6 +18,7 @@ export function followerFields(followers: readonly FollowerFacts[]): InfoFields 
       [`slave${i}`, `${address},state=${isOnline ? 'online' : 'send_bulk'},offset=${offset},lag=${silentSeconds}`],
       [`follower${i}`, `${address},replid=${id},state=${isOnline ? 'online' : 'copy'},${progress}`],
       ...(leftOutText === '' ? [] : [[`follower${i}_left_out`, leftOutText] as const]),
+      ...(facts.rejected.length === 0 ? [] : [[`follower${i}_rejected`, facts.rejected.join()] as const]),
     ];
   });
   return [['connected_slaves', followers.length], ...lines];

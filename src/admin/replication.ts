@@ -26,6 +26,7 @@ interface Wish {
   port: number | undefined;
   version: string | undefined;
   readonly capabilities: Set<string>;
+  isPipelined: boolean;
   onlyFile: boolean;
   onlyFunctions: boolean;
 }
@@ -35,6 +36,9 @@ const CAPABILITIES = new Set(['eof', 'psync2', 'rdb-channel-repl', 'kvorum']);
 
 const MAX_HOST_BYTES = 255;
 
+/** A follower that pipelines its greeting sends the next command within this many pauses. */
+const GREETING_PAUSES = 100;
+
 const wishes = new WeakMap<Client, Wish>();
 
 function wishOf(client: Client): Wish {
@@ -43,6 +47,7 @@ function wishOf(client: Client): Wish {
     port: undefined,
     version: undefined,
     capabilities: new Set(),
+    isPipelined: false,
     onlyFile: false,
     onlyFunctions: false,
   };
@@ -50,9 +55,10 @@ function wishOf(client: Client): Wish {
   return wish;
 }
 
-function replconf(_view: View, args: Args, { client, server }: ServerContext): Reply {
+function replconf(_view: View, args: Args, { client, server }: ServerContext): Reply | Promise<Reply> {
   if (args.count % 2 !== 1) throw syntaxError();
   const wish = wishOf(client);
+  const hadPort = wish.port !== undefined;
   for (let i = 1; i < args.count; i += 2) {
     const name = args.text(i).toLowerCase();
     const value = args.text(i + 1).toLowerCase();
@@ -69,6 +75,15 @@ function replconf(_view: View, args: Args, { client, server }: ServerContext): R
         throw new CommandError(`ERR Unsupported rdb-filter-only option: ${value}`);
       wish.onlyFunctions = value === 'functions';
     } else throw new CommandError(`ERR Unrecognized REPLCONF option: ${args.text(i)}`);
+  }
+  return hadPort || wish.port === undefined ? OK : afterMoreInput(server, client, wish);
+}
+
+/** Holds back the reply for a moment, which shows whether the follower waits for it. */
+async function afterMoreInput({ env }: Server, { connection }: Client, wish: Wish): Promise<Reply> {
+  for (let i = 0; i < GREETING_PAUSES && connection.isOpen && !wish.isPipelined; i++) {
+    await sleep(env.timers, PAUSE_MS);
+    wish.isPipelined = connection.hasMoreInput === true;
   }
   return OK;
 }

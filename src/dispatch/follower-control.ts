@@ -10,6 +10,8 @@ export interface Greeting {
   readonly port: number | undefined;
   readonly capabilities: ReadonlySet<string>;
   readonly version: string | undefined;
+  /** Whether it went on without waiting for the reply to its port, as Redis and Valkey do, and Kvorum and most tools do not. */
+  readonly isPipelined: boolean;
 }
 
 /** A follower's place: a replication id, and the number of bytes of that stream which it has applied. */
@@ -31,6 +33,8 @@ export interface FollowerFacts extends StreamOffset {
   /** The number of keys and indexes that it lacks wholly or partly, and a text that names the first. */
   readonly leftOut: number;
   readonly leftOutText: string;
+  /** The commands that it was sent although it lacks them. */
+  readonly rejected: readonly string[];
 }
 
 export interface FollowerCounts {

@@ -9,11 +9,13 @@ export interface SentRound extends Omit<Checkpoint, 'place'> {
   readonly completeAtMs: number | undefined;
 }
 
+/** A tool may never acknowledge anything. Beyond this number, a round replaces the one before it. */
+const MAX_UNCONFIRMED = 10_000;
+
 export class Confirmations {
   /** The offset that the follower has acknowledged on this connection. */
   offset: number | undefined = undefined;
   private confirmed: SentRound | undefined = undefined;
-  /** A follower that stops acknowledging is disconnected, which bounds them. */
   private unconfirmed: SentRound[] = [];
 
   get completeAtMs(): number | undefined {
@@ -22,8 +24,8 @@ export class Confirmations {
 
   get checkpoint(): Checkpoint | undefined {
     if (this.confirmed === undefined) return undefined;
-    const { offset, place, flushDigest, losses } = this.confirmed;
-    return { offset, place: Buffer.from(wireLogPlace.encode(place)).toString('base64'), flushDigest, losses };
+    const { place, completeAtMs: _completeAtMs, ...others } = this.confirmed;
+    return { ...others, place: Buffer.from(wireLogPlace.encode(place)).toString('base64') };
   }
 
   /** Starts with a round that every follower with this replication id has applied. */
@@ -32,7 +34,8 @@ export class Confirmations {
   }
 
   sent(round: SentRound): void {
-    if (this.unconfirmed.at(-1)?.offset === round.offset) this.unconfirmed.pop();
+    const { unconfirmed } = this;
+    if (unconfirmed.at(-1)?.offset === round.offset || unconfirmed.length >= MAX_UNCONFIRMED) unconfirmed.pop();
     this.unconfirmed.push(round);
     if (this.offset !== undefined) this.acknowledge(this.offset);
   }

@@ -15,10 +15,11 @@ import { isCommandFailure } from '../../dispatch/command-failure.ts';
 import type { TlsIdentity } from '../../env/env.ts';
 import type { FeedDeps } from '../../features/change-feed/feed.ts';
 import type { Jobs } from '../../util/jobs.ts';
-import { type Abilities, abilitiesOf, TELLING_COMMANDS } from './abilities.ts';
+import { type Abilities, abilitiesOf, type Findings, TELLING_COMMANDS } from './abilities.ts';
 import { randomName } from './first-copy.ts';
-import { probe } from './probe.ts';
+import { probe, type Probed } from './probe.ts';
 import type { Checkpoint, FollowerRecord, Records } from './records.ts';
+import { commandsFor } from './sent-commands.ts';
 import { Session, type SessionStart } from './session.ts';
 
 const TICK_MS = 1_000;
@@ -29,6 +30,9 @@ const ENDING_MS = 2_000;
 /** The commands of a server that is Kvorum, and of one that is Redis 7 or newer. */
 const OF_KVORUM = 'KV.GET';
 const OF_REDIS_7 = 'FCALL';
+
+/** Kvorum 0.3 to 0.5 greet with the very words of this Valkey, but wait for each reply. */
+const VERSION_OF_EARLIER_RELEASES = '9.1.0';
 
 const NOT_ALL_KEYS = 'NOPERM a follower needs read access to all keys';
 const IS_FOLLOWING = 'NOMASTERLINK this server follows a source itself, and has no followers until it is promoted';
@@ -64,11 +68,15 @@ export class Followers implements FollowerControl {
     if (!mayReadAll(client, 'psync')) throw new CommandError(NOT_ALL_KEYS);
     if (server.following.isOn) throw new CommandError(IS_FOLLOWING);
     const address = { host: greeting.host ?? hostIn(client.connection.peer), port: greeting.port ?? 0 };
-    const abilities = await this.abilitiesAt(address, greeting, client);
+    if (isKvorum(greeting)) throw new CommandError(IS_KVORUM);
+    const findings = await this.findingsAt(address, client);
+    const abilities = abilitiesOf(greeting, findings ?? { commands: new Set() });
+    const lacking = findings === undefined ? [] : await this.lackingAt(address, client, abilities);
     const record: FollowerRecord = {
       id: randomName(server),
       address: formatHostPort(address),
-      abilities: JSON.stringify(abilities),
+      // A follower that has got a command back needs a new copy, since it may have rejected it.
+      abilities: JSON.stringify(lacking.length === 0 ? abilities : { ...abilities, lacking }),
       seenMs: server.env.clock.wallMs(),
     };
     for (const { session } of this.sessions.values())
@@ -77,7 +85,8 @@ export class Followers implements FollowerControl {
     const checkpoint = earlier?.abilities === record.abilities ? this.checkpointFor(from, earlier) : undefined;
     await records.begin(record);
     const takesUnsizedFile = greeting.capabilities.has('eof');
-    this.serve({ client, address, abilities, takesUnsizedFile, record, from, checkpoint });
+    const isTool = findings === undefined && !greeting.isPipelined;
+    this.serve({ client, address, abilities, lacking, takesUnsizedFile, isTool, record, from, checkpoint });
   }
 
   acknowledge(client: Client, offset: number): void {
@@ -105,26 +114,39 @@ export class Followers implements FollowerControl {
     });
   }
 
-  private async abilitiesAt(address: HostPort, greeting: Greeting, { connection }: Client): Promise<Abilities> {
-    const { env } = this.deps.feed.server;
-    if (greeting.capabilities.has('kvorum')) throw new CommandError(IS_KVORUM);
-    const tls = connection.portKind.isTls ? { tls: this.deps.tls() } : {};
-    const probed =
-      address.port === 0
-        ? { failure: 'it has named no port' }
-        : await probe(env, { ...address, ...tls }, [OF_KVORUM, OF_REDIS_7, ...TELLING_COMMANDS]);
-    // Earlier releases of Kvorum give a version, as Valkey does. For any other follower, this is a proxy's way back here.
-    const isKvorum = 'commands' in probed && probed.commands.has(OF_KVORUM);
-    if (isKvorum && greeting.version !== undefined) throw new CommandError(IS_KVORUM);
-    if ('commands' in probed && !isKvorum) {
+  /** Returns undefined if the follower cannot be asked. */
+  private async findingsAt(address: HostPort, client: Client): Promise<Findings | undefined> {
+    const probed = await this.ask(address, client, [OF_KVORUM, OF_REDIS_7, ...TELLING_COMMANDS]);
+    // A Kvorum at the address of another follower is a proxy's way back here.
+    if ('commands' in probed && !probed.commands.has(OF_KVORUM)) {
       if (!probed.commands.has(OF_REDIS_7)) throw new CommandError(IS_OLD);
-      return abilitiesOf(greeting, probed);
+      return probed;
     }
-    env.log.warn('could not ask a follower which types it has, so it gets only those of Redis 7', {
+    this.deps.feed.server.env.log.warn('could not ask a follower which types it has, so it gets none of the modules', {
       follower: formatHostPort(address),
       reason: 'failure' in probed ? probed.failure : 'the server at its address is Kvorum',
     });
-    return abilitiesOf(greeting, { commands: new Set() });
+    return undefined;
+  }
+
+  /** Requires: the server is known to be Redis or Valkey, since another might run FLUSHALL whatever its arguments. */
+  private async lackingAt(address: HostPort, client: Client, abilities: Abilities): Promise<string[]> {
+    const needed = commandsFor(abilities);
+    const probed = await this.ask(address, client, needed);
+    const lacking = 'commands' in probed ? needed.filter((name) => !probed.commands.has(name)) : [];
+    if (lacking.length > 0) {
+      this.deps.feed.server.env.log.warn('a follower lacks commands that it may be sent; check its rename-command', {
+        follower: formatHostPort(address),
+        commands: lacking.join(' '),
+      });
+    }
+    return lacking;
+  }
+
+  private async ask(address: HostPort, { connection }: Client, commands: readonly string[]): Promise<Probed> {
+    if (address.port === 0) return { failure: 'it has named no port' };
+    const tls = connection.portKind.isTls ? { tls: this.deps.tls() } : {};
+    return await probe(this.deps.feed.server.env, { ...address, ...tls }, commands);
   }
 
   /** Returns undefined if the follower is behind the checkpoint, or may have writes that this server has lost. */
@@ -154,4 +176,8 @@ export class Followers implements FollowerControl {
       this.sessions.delete(client);
     });
   }
+}
+
+function isKvorum({ capabilities, version, isPipelined }: Greeting): boolean {
+  return capabilities.has('kvorum') || (version === VERSION_OF_EARLIER_RELEASES && !isPipelined);
 }

@@ -52,5 +52,8 @@ function metricsOf(followers: readonly FollowerFacts[]): Metric[] {
       'The keys and indexes that the follower lacks, wholly or partly.',
       ({ leftOut }) => leftOut,
     ),
+    gauge('kvorum_follower_rejects_writes', 'Whether the follower was sent commands that it lacks.', ({ rejected }) =>
+      Number(rejected.length > 0),
+    ),
   ].filter(({ samples }) => samples.length > 0);
 }

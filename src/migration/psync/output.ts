@@ -5,7 +5,7 @@ import type { ClientConnection } from '../../dispatch/client-connection.ts';
 import type { FollowerCounts } from '../../dispatch/follower-control.ts';
 import type { Store } from '../../engine/store.ts';
 import type { JobContext } from '../../util/jobs.ts';
-import { type CommandWord, EncodedCommands } from './encoded-commands.ts';
+import { type Command, EncodedCommands, namesIn } from './encoded-commands.ts';
 
 export const CHUNK_BYTES = 256 * 1024;
 
@@ -24,6 +24,10 @@ export interface OutputDeps {
   readonly store: Pick<Store, 'lastSequence'>;
   readonly job: JobContext;
   readonly counts: FollowerCounts;
+  /** The commands that the follower is known to lack. */
+  readonly lacking: readonly string[];
+  /** Called each time that one of them is sent. */
+  onLacking(name: string): void;
 }
 
 /** Its methods reject with `Disconnected`. */
@@ -38,11 +42,13 @@ export class Output {
     this.deps = deps;
   }
 
-  add(words: readonly CommandWord[]): void {
+  add(words: Command): void {
+    this.note(words[0]);
     this.waiting.add(words);
   }
 
   addEncoded(commands: Uint8Array): void {
+    if (this.deps.lacking.length > 0) for (const name of namesIn(commands)) this.note(name);
     this.waiting.addBytes(commands);
   }
 
@@ -76,5 +82,9 @@ export class Output {
     if (!connection.isOpen) throw new Disconnected();
     const { outputBuffer, outputMemory } = connection.counters();
     return outputBuffer + outputMemory;
+  }
+
+  private note(name: string): void {
+    if (this.deps.lacking.includes(name)) this.deps.onLacking(name);
   }
 }

@@ -1,7 +1,8 @@
 /**
  * Finds out which commands a follower has, since its handshake does not name its modules, and a value of an unknown type
  * would make it exit. This node connects to the follower's own port, as Sentinel does, and sends each command without
- * arguments. A server rejects that in one of two ways, even before a login, so no password is needed.
+ * arguments. Redis rejects that in one of two ways, even before a login, so no password is needed. Valkey 9 asks for
+ * the login first, and so tells nothing.
  */
 
 import type { HostPort } from '../../config/cluster-options.ts';
@@ -14,7 +15,11 @@ const PROBE_MS = 2_000;
 
 export type Probed = Findings | { readonly failure: string };
 
-/** Returns those of the commands that the follower has. They must all need arguments. */
+/** These would run without arguments, so they get too many. */
+const WITHOUT_ARGUMENTS = new Set(['MULTI', 'EXEC', 'FLUSHALL', 'FLUSHDB']);
+const SURPLUS = ['not', 'to', 'run'];
+
+/** Returns those of the commands that the follower has. */
 export async function probe(
   { network, timers }: Pick<Env, 'network' | 'timers'>,
   address: HostPort & { readonly tls?: TlsIdentity },
@@ -25,7 +30,7 @@ export async function probe(
     const timer = timers.after(PROBE_MS, () => server.close());
     try {
       const replies: RemoteReply[] = [];
-      for (const words of [['ROLE'], ['CONFIG', 'GET', 'databases'], ...commands.map((name) => [name])])
+      for (const words of [['ROLE'], ['CONFIG', 'GET', 'databases'], ...commands.map(requestFor)])
         await server.ask(wordsOf(words), (reply) => replies.push(reply));
       await server.drain();
       return verdictOf(replies, commands);
@@ -38,15 +43,20 @@ export async function probe(
   }
 }
 
+function requestFor(name: string): string[] {
+  return WITHOUT_ARGUMENTS.has(name) ? [name, ...SURPLUS] : [name];
+}
+
 function verdictOf([role, setting, ...replies]: readonly RemoteReply[], commands: readonly string[]): Probed {
   // Behind a proxy or a port mapping, another server may have the address.
   if (Array.isArray(role) && String(role[0]) !== 'slave') return { failure: 'the server at its address is no replica' };
   const errors = replies.map((reply) => (reply instanceof RemoteError ? reply.message : ''));
-  const odd = errors.find((error) => !/^ERR (?:unknown command|wrong number of arguments)/.test(error));
-  if (odd !== undefined) return { failure: `it replied: ${odd}` };
+  // A server that hides its commands gives one reply to all, so an error of another kind proves nothing by itself.
+  if (!errors.some((error) => /^ERR (?:unknown command|wrong number of arguments)/.test(error)))
+    return { failure: `it replied: ${errors[0]}` };
   const databases = Array.isArray(setting) ? String(setting[1]) : '';
   return {
-    commands: new Set(commands.filter((_, i) => errors[i]?.startsWith('ERR wrong') === true)),
+    commands: new Set(commands.filter((_, i) => errors[i]?.startsWith('ERR unknown command') === false)),
     databases: /^[1-9]\d{0,8}$/.test(databases) ? Number(databases) : undefined,
   };
 }

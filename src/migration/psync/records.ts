@@ -29,13 +29,15 @@ export interface Checkpoint {
   readonly place: string;
   readonly flushDigest: number;
   readonly losses: Losses;
+  /** The commands that it was sent although it lacks them. Release 0.6 does not store them. */
+  readonly rejected?: readonly string[];
 }
 
 export interface FollowerRecord {
   /** The replication id. */
   readonly id: string;
   readonly address: string;
-  /** The follower's `Abilities`, as JSON. */
+  /** The follower's `Abilities` and the commands that it lacks, as JSON. */
   readonly abilities: string;
   readonly seenMs: number;
   /** It is missing while the first copy is being read. */

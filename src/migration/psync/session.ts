@@ -30,6 +30,12 @@ const PING_MS = 1_000;
 /** A change of the policies reaches all healthy members within this time. */
 const SPREAD_MS = 2_000;
 
+/** The offset at which a stream begins. Some tools take 0 for none, and do not acknowledge it. */
+const FIRST_OFFSET = 1;
+
+/** A tool that does not acknowledge its copy is taken to have read the end of it after this time. */
+const READING_MS = 3_000;
+
 export interface SessionDeps {
   readonly feed: FeedDeps;
   readonly records: Records;
@@ -40,7 +46,11 @@ export interface SessionStart {
   readonly client: Client;
   readonly address: HostPort;
   readonly abilities: Abilities;
+  /** The commands that it may be sent, and is known to lack. */
+  readonly lacking: readonly string[];
   readonly takesUnsizedFile: boolean;
+  /** Whether it is neither Redis nor Valkey. */
+  readonly isTool: boolean;
   /** It is stored already. */
   readonly record: FollowerRecord;
   /** Where the follower is, and the checkpoint before that if it may resume. */
@@ -58,6 +68,7 @@ export class Session {
   private readonly output: Output;
   private readonly keys: FollowerKeys;
   private readonly confirmations = new Confirmations();
+  private rejected: readonly string[] = [];
   private isStreaming = false;
   private heard: { readonly bytes: number; readonly atMs: number };
   private pingedMs = 0;
@@ -74,7 +85,14 @@ export class Session {
     this.logs = new LogReader(feed, FOLLOWER_SCOPE);
     this.reads = new SourceReads({ ...feed, job, abilities: start.abilities, onFailure: () => this.keepAlive() });
     this.flushes = new Flushes(server, this.reads, job);
-    this.output = new Output({ connection: start.client.connection, store: server.keyspace.store, job, counts });
+    this.output = new Output({
+      connection: start.client.connection,
+      store: server.keyspace.store,
+      job,
+      counts,
+      lacking: start.lacking,
+      onLacking: (name) => this.reportRejection(name),
+    });
     this.keys = new FollowerKeys((what) => this.reportLoss(what));
     this.heard = { bytes: 0, atMs: this.nowMs() };
   }
@@ -94,6 +112,7 @@ export class Session {
       lagMs: completeAtMs === undefined ? -1 : Math.ceil(this.nowMs() - completeAtMs),
       leftOut: named.length + others + indexes.length,
       leftOutText: [...named.map(lossText), ...indexes].join('; '),
+      rejected: this.rejected,
     };
   }
 
@@ -157,6 +176,7 @@ export class Session {
     }
     output.offset = from.offset;
     this.keys.resumeWith(checkpoint.losses);
+    this.rejected = checkpoint.rejected ?? [];
     await this.storeStart(place);
     await output.write(bytesOf(`+CONTINUE ${record.id}\r\n`));
     this.isStreaming = true;
@@ -173,7 +193,8 @@ export class Session {
     counts.copies++;
     if (from.id !== '?') counts.notResumed++;
     const place = await this.firstPlace();
-    await output.write(bytesOf(`+FULLRESYNC ${record.id} 0\r\n`));
+    output.offset = FIRST_OFFSET;
+    await output.write(bytesOf(`+FULLRESYNC ${record.id} ${FIRST_OFFSET}\r\n`));
     this.logEvent('sending all keys to a follower');
     for (const loss of this.indexLosses()) this.reportLoss(loss);
     const send = takesUnsizedFile ? sendUnsized : sendSized;
@@ -197,8 +218,9 @@ export class Session {
   }
 
   private async untilAcknowledged(): Promise<void> {
-    while (this.confirmations.offset === undefined) {
-      this.output.check();
+    for (let sentMs = this.nowMs(); this.confirmations.offset === undefined;) {
+      if (this.output.check() > 0) sentMs = this.nowMs();
+      if (this.start.isTool && this.nowMs() - sentMs > READING_MS) return;
       await this.job.sleep(POLL_MS);
     }
   }
@@ -239,7 +261,14 @@ export class Session {
   }
 
   private sentRound({ place, completeAtMs }: Omit<Round, 'hasMore'>, offset: number): SentRound {
-    return { place, completeAtMs, offset, flushDigest: this.flushes.digest, losses: this.keys.losses };
+    return {
+      place,
+      completeAtMs,
+      offset,
+      flushDigest: this.flushes.digest,
+      losses: this.keys.losses,
+      rejected: this.rejected,
+    };
   }
 
   private save(end: Pick<FollowerRecord, 'finalOffset'>): Promise<void> {
@@ -263,6 +292,13 @@ export class Session {
 
   private reportLoss(what: string): void {
     this.deps.feed.server.env.log.warn('a follower lacks some data', { follower: this.start.record.address, what });
+  }
+
+  private reportRejection(command: string): void {
+    if (this.rejected.includes(command)) return;
+    this.rejected = [...this.rejected, command];
+    const fields = { event: 'link', follower: this.start.record.address, command };
+    this.deps.feed.server.env.log.warn('a follower was sent a command that it lacks, so it misses writes', fields);
   }
 
   private logEvent(message: string, fields = {}): void {

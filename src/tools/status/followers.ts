@@ -23,6 +23,8 @@ export interface ReportedFollower {
   readonly leftOut: number;
   /** Names the first of them. */
   readonly leftOutText: string;
+  /** The commands that it was sent although it lacks them. */
+  readonly rejected: readonly string[];
 }
 
 export function followersOf(nodes: readonly Pick<NodeFacts, 'address' | 'info'>[]): ReportedFollower[] {
@@ -40,15 +42,20 @@ export function followersOf(nodes: readonly Pick<NodeFacts, 'address' | 'info'>[
         lagMs: lagMs >= 0 ? lagMs : null,
         leftOut: numberIn(fields, 'left_out'),
         leftOutText: info.get(`${name}_left_out`) ?? '',
+        rejected: info.get(`${name}_rejected`)?.split(',') ?? [],
       };
     }),
   );
 }
 
-export function followerLine({ address, node, state, copiedKeys, lagMs, leftOut }: ReportedFollower): string {
+export function followerLine({ address, node, state, copiedKeys, lagMs, leftOut, rejected }: ReportedFollower): string {
   const lag = lagMs === null ? 'lag not yet known' : `lag ${lagMs.toLocaleString('en')} ms`;
   const progress = state === 'online' ? `online, ${lag}` : `copying, ${counted(copiedKeys, 'key')} so far`;
-  return `follower ${address} at ${node}: ${progress}, ${leftOut === 0 ? 'nothing' : leftOut.toLocaleString('en')} left out`;
+  const lack =
+    rejected.length > 0
+      ? `rejects ${rejected.join(', ')}`
+      : `${leftOut === 0 ? 'nothing' : leftOut.toLocaleString('en')} left out`;
+  return `follower ${address} at ${node}: ${progress}, ${lack}`;
 }
 
 /** What the follower lacks. Requires: `leftOut` is above 0. */
@@ -56,10 +63,20 @@ export function leftOutOf({ leftOut, leftOutText }: ReportedFollower): string {
   return `cannot hold all of ${leftOut === 1 ? '1 key or index' : `${leftOut.toLocaleString('en')} keys or indexes`}: ${leftOutText}`;
 }
 
+/** Returns undefined if the follower is not known to have rejected anything. */
+export function rejectionOf({ address, rejected }: ReportedFollower): Finding | undefined {
+  if (rejected.length === 0) return undefined;
+  return problem(
+    `the follower ${address} misses writes, because it rejects ${rejected.join(', ')}`,
+    'remove that rename-command from its configuration and restart it; it then makes a new copy',
+  );
+}
+
 export function ofFollowers(nodes: readonly NodeFacts[]): Finding[] {
   return followersOf(nodes).flatMap((follower) => {
     const { address, node, state, copiedKeys, lagMs, leftOut } = follower;
-    const found: Finding[] = [];
+    const rejection = rejectionOf(follower);
+    const found: Finding[] = rejection === undefined ? [] : [rejection];
     if (leftOut > 0) {
       found.push(
         problem(

@@ -87,7 +87,12 @@ void describe('a follower', needs('redis-server 7.0'), () => {
     const follower = await owned(t, startFollower(source));
     await untilConfirmed(source, follower);
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-    for (const [name, value] of Object.entries({ online: '1', left_out: '1', lag_seconds: '[\\d.]+' }))
+    for (const [name, value] of Object.entries({
+      online: '1',
+      left_out: '1',
+      rejects_writes: '0',
+      lag_seconds: '[\\d.]+',
+    }))
       assert.match(text, new RegExp(`^kvorum_follower_${name}\\{follower="${follower.address}"\\} ${value}$`, 'm'));
     assert.match(text, /^redis_connected_slaves 1$/m);
   });
@@ -190,7 +195,7 @@ void test('a tool that needs the length of the file gets it first, and then the 
   await until('the file has come', () => received().includes('copy'));
   await ask(source, 'SET', 'later', 'stream');
   await until('the change has come', () => received().includes('stream'));
-  const [front = '', length] = /^\+FULLRESYNC [0-9a-f]{40} 0\r\n\n*\$(\d+)\r\n/.exec(received()) ?? [];
+  const [front = '', length] = /^\+FULLRESYNC [0-9a-f]{40} \d+\r\n\n*\$(\d+)\r\n/.exec(received()) ?? [];
   assert.match(received().slice(front.length, front.length + Number(length)), /^REDIS0010.*first.*copy/s);
   assert.match(received().slice(front.length + Number(length)), /^\*\d\r\n.*SET\r\n\$5\r\nlater\r\n\$6\r\nstream/s);
 });

@@ -4,6 +4,7 @@ import { DamagedError } from '../../../util/byte-cursor.ts';
 import { bytesOf, EMPTY } from '../../../util/bytes.ts';
 import type { Abilities } from '../abilities.ts';
 import { type CommandWord, EncodedCommands } from '../encoded-commands.ts';
+import type { SentCommand } from '../sent-commands.ts';
 import type { Part } from './key-image.ts';
 
 /** A patch ends after so many elements or bytes, which take about a millisecond to read. */
@@ -67,11 +68,11 @@ export class Patch {
   }
 
   /** Adds a command on the key. A name may have two words. */
-  add(name: string, words: readonly CommandWord[] = []): void {
-    this.commands.add([...name.split(' '), this.request.key, ...words]);
+  add(name: SentCommand | `${SentCommand} ${string}`, words: readonly CommandWord[] = []): void {
+    this.commands.add([...(name.split(' ') as [SentCommand, ...string[]]), this.request.key, ...words]);
   }
 
-  addIfAny(name: string, words: readonly CommandWord[]): void {
+  addIfAny(name: SentCommand, words: readonly CommandWord[]): void {
     if (words.length > 0) this.add(name, words);
   }
 }
