@@ -56,3 +56,8 @@ export const evictionOptions = {
 } as const;
 
 export const evictionOptionNames = Object.keys(evictionOptions) as readonly (keyof typeof evictionOptions)[];
+
+/** How far below `maxmemory` a node begins to evict: a hundredth, but at most 16 MiB. */
+export function evictionHeadroomBytes(maxmemory: number): number {
+  return Math.min(Math.ceil(maxmemory / 100), 16 * 2 ** 20);
+}

@@ -12,12 +12,11 @@
  * while a large excess is evicted, as in Redis, and the excess still shrinks.
  */
 
+import { evictionHeadroomBytes } from '../../config/eviction-options.ts';
+
 /** Whether writes that add data may run. A higher number is stricter. The numbers are sent to other nodes. */
 export const room = { FREE: 0, WAIT: 1, FULL: 2 } as const;
 export type Room = (typeof room)[keyof typeof room];
-
-/** The target is a hundredth below the limit, but no further than this. */
-const MAX_HEADROOM_BYTES = 16 * 1024 * 1024;
 
 /** Other nodes delay their writes only if this node is above its ceiling by this many times the headroom. */
 const HEADROOMS_FOR_OTHERS = 2;
@@ -57,7 +56,7 @@ export class Pressure {
   /** Sets `maxmemory`, where 0 means no limit. */
   setLimit(maxmemory: number, storedBytes: number): void {
     this.limitBytes = this.ceilingBytes = maxmemory === 0 ? Infinity : maxmemory;
-    this.headroomBytes = Math.min(Math.ceil(maxmemory / 100), MAX_HEADROOM_BYTES);
+    this.headroomBytes = evictionHeadroomBytes(maxmemory);
     this.tolerate(storedBytes);
   }
 

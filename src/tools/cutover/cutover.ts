@@ -17,13 +17,14 @@ import { mastersOf } from '../../migration/follow/source-shards.ts';
 import { RemoteDataset } from '../../migration/remote-dataset.ts';
 import type { ServerAddress } from '../../migration/remote-server.ts';
 import { NodeError, NodeConnection } from '../backup/node-connection.ts';
-import { leftOutOf } from '../status/followers.ts';
+import { leftOutOf, rejectionOf } from '../status/followers.ts';
 import { fieldsIn, numberIn } from '../status/node-facts.ts';
 import { backlogOf, checkFollows, checkTakesWrites, type Goal, type Info, type Server, type Sides } from './backlog.ts';
 import { FollowBack } from './follow-back.ts';
 import { checkIsFollower, followerBacklogOf, followerIn } from './follower-backlog.ts';
 import { checkAllThere, checkClosable, checkPaused, storesClosure, unsettledOf } from './kvorum-writes.ts';
 import { kvorumServersOf, type SourceServer } from './source-servers.ts';
+import { serverAt, TargetCheck } from './target-check.ts';
 import { type CloseMethod, WriteGate } from './write-gate.ts';
 
 const POLL_MS = 20;
@@ -91,10 +92,6 @@ async function failuresAt(gates: readonly WriteGate[], work: (gate: WriteGate) =
   return results.flatMap((result) => (result.status === 'rejected' ? [messageOf(result.reason)] : []));
 }
 
-async function serverAt(connection: NodeConnection, ...sections: readonly string[]): Promise<Server> {
-  return { address: connection.address, info: fieldsIn(String(await connection.read('INFO', ...sections))) };
-}
-
 /** Rejects as soon as the operator interrupts, so that a target that hangs does not keep the source closed. */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -108,6 +105,7 @@ class Cutover {
   private readonly request: CutoverRequest;
   private readonly deps: CutoverDeps;
   private readonly followBack: FollowBack | undefined;
+  private readonly targetCheck: TargetCheck;
   private target: NodeConnection;
   private gates: readonly WriteGate[] = [];
   /** Whether the gates are those of all members of a Kvorum. */
@@ -121,6 +119,7 @@ class Cutover {
     this.request = request;
     this.deps = deps;
     this.target = new NodeConnection(deps.env, request.target, request.target);
+    this.targetCheck = new TargetCheck(deps.env, request.target, deps.print);
     this.followBack = request.followsBack ? new FollowBack(deps.env, request) : undefined;
   }
 
@@ -160,6 +159,7 @@ class Cutover {
     await this.followBack?.check(this.target);
     await this.nearlyCatchUp();
     await this.checkLeftOut();
+    await this.checkTarget();
     print(`${this.target.address} follows ${this.gates.map(({ connection }) => connection.address).join(', ')}`);
 
     if (closeWith !== 'none') await this.close(this.isFromKvorum ? 'pause' : closeWith);
@@ -179,6 +179,7 @@ class Cutover {
     await this.settle();
     // Keys that expire are deleted on a closed Redis too, and the target may have restarted.
     await this.catchUp({ ...(await this.goal()), rounds: 1 });
+    await this.checkTarget();
     signal.throwIfAborted();
   }
 
@@ -300,11 +301,17 @@ class Cutover {
     const { address } = this.target;
     const follower = followerIn(await this.goal());
     if (follower === undefined) throw new Error(`${address} has lost its link to the source`);
+    const rejection = rejectionOf(follower);
+    if (rejection !== undefined) throw new Error(`${rejection.what}: ${rejection.remedy}`);
     if (follower.leftOut === 0) return 0;
     const lack = `${address} ${leftOutOf(follower)}`;
     if (!this.request.acceptsLeftOut) throw new Error(`${lack}\nGive --accept-left-out to promote it without them.`);
     if (this.hasBegunToClose) this.deps.print(lack);
     return follower.leftOut;
+  }
+
+  private checkTarget(): Promise<void> {
+    return unlessAborted(this.targetCheck.run(this.target), this.deps.signal);
   }
 
   /** Up to `leftOut` keys and indexes may differ, if they are of a kind that not every follower can hold. */

@@ -18,7 +18,7 @@ export const CLOSE_METHODS = ['auto', 'min-replicas', 'pause', 'none'] as const;
 export type CloseMethod = (typeof CLOSE_METHODS)[number];
 
 /** Added to min-replicas-to-write. No server has so many replicas, and the former value can be computed from the sum. */
-const CLOSED_REPLICAS = 1_000_000;
+export const CLOSED_REPLICAS = 1_000_000;
 
 /** Servers before Redis 5 know only the second name. */
 const SETTING_NAMES = ['min-replicas-to-write', 'min-slaves-to-write'];
