@@ -46,7 +46,8 @@ for (const nodes of [1, 5]) {
       const bytes = (await statOf(source, 'total_net_repl_output_bytes')) - before;
       assert.ok(bytes > 50 && bytes < 2_500, `${change} has cost ${bytes} bytes`);
     }
-    assert.equal((await infoOf(follower, 'commandstats'))['cmdstat_restore'], undefined);
+    // The probe has sent each command once, without arguments.
+    assert.match((await infoOf(follower, 'commandstats'))['cmdstat_restore'] ?? '', /^calls=0,/);
     await assertSame(source, follower);
 
     // These do not fit into one read, and a pending entry that is deleted needs the whole stream.

@@ -88,9 +88,9 @@ class Run {
       say(`${name}: ${summaries.join('; ')}`);
     }
     for (const follower of this.followers) {
-      const run = Object.keys(await infoOf(follower, 'commandstats'));
+      const run = await infoOf(follower, 'commandstats');
       assert.deepEqual(
-        PARTIAL_COMMANDS.filter((name) => !run.includes(`cmdstat_${name}`)),
+        PARTIAL_COMMANDS.filter((name) => !/^calls=[1-9]/.test(run[`cmdstat_${name}`] ?? '')),
         [],
         'the writes have changed parts of every kind of collection',
       );
