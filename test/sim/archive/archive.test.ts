@@ -20,9 +20,11 @@ async function run(...words: readonly string[]): Promise<string> {
 }
 
 void test('what the archive reports as restorable restores exactly', async () => {
+  const output = await run('--seeds', '4');
   assert.match(
-    await run('--seeds', '4'),
+    output,
     /^0 seeds failed; [1-9]\d* moments restored, [1-9]\d* files lost, [1-9]\d* pruned, [1-9]\d* changes/m,
+    output,
   );
 });
 

@@ -35,6 +35,7 @@ for (let seed = first; seed < first + Number(values.seeds); seed++) {
   failed++;
   console.log(`seed ${seed} fails, ${JSON.stringify(settingOf(seed))}:\n  ${failure}`);
   if (values.mutant !== undefined) break;
+  console.log(`replay: npm run suite -- sim:archive --seeds 1 --seed ${seed} --events`);
 }
 console.log(
   `${failed} seeds failed; ${total.restores} moments restored, ${total.losses} files lost, ${total.removals} pruned, ${total.changes} changes of members`,

@@ -1,12 +1,11 @@
 /** The fixed part of the combined runs. More of them: `npm run check -- combined`. */
 
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { hunt } from './mutant-run.ts';
 import { long } from '../../support/long-tests.ts';
+import { runProgram } from '../../support/redis-process.ts';
 import { FAVOURED, INGREDIENTS } from './combined-mutants.ts';
 import { SIMULATION_FLAGS } from '../../check/steps.ts';
 
@@ -15,15 +14,9 @@ const COMBINED = ['--combined', '--slots', '64'];
 const MAIN = fileURLToPath(new URL('../main.js', import.meta.url));
 
 void test('workloads and faults in combination, seeds 1 to 10', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    ...SIMULATION_FLAGS,
-    MAIN,
-    ...COMBINED,
-    '--seed',
-    '1',
-    '--seeds',
-    '10',
-  ]);
+  const words = [...SIMULATION_FLAGS, MAIN, ...COMBINED, '--seed', '1', '--seeds', '10'];
+  const { code, stdout, stderr } = await runProgram(process.execPath, words, { timeoutMs: 3_600_000 });
+  assert.equal(code, 0, stdout + stderr);
   assert.match(stdout, /^10 seeds of 3 or 5 nodes from 1: 0 failed;.* [1-9]\d* with a journal open;/m);
   assert.match(stdout, / [1-9]\d* runs ingested;/);
   assert.match(stdout, / [1-9]\d* gatherings;/);
