@@ -5,9 +5,9 @@ import { readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SHARES } from './ci.ts';
-import { countsIn, runSteps } from './run-steps.ts';
-import { ROOT, type Step, testFiles } from './steps.ts';
+import { scratch } from '../support/scratch.ts';
+import { countsIn, replaysIn, runSteps } from './run-steps.ts';
+import { ROOT, type Step } from './steps.ts';
 import { stepsOf } from './selection.ts';
 
 /** Programs that another program or a test starts, or that report figures instead of a verdict. */
@@ -66,29 +66,17 @@ void test('a required step fails if it is stopped, left out or skipped', async (
   }
 });
 
-void test('successive commits run every test file, and each runs the fixed set', () => {
-  const turns = Array.from({ length: SHARES }, (_, i) => stepsOf('ci', 1_003 + i));
-  const started = new Set([...stepsOf('quick'), ...turns.flat()].map(({ name }) => name));
-  assert.deepEqual(
-    testFiles().filter((file) => !started.has(file)),
-    [],
-  );
-  for (const steps of turns) {
-    const required = steps.flatMap(({ name, isRequired }) => (isRequired === true ? [name] : []));
-    const protocols = [/lease/, /batches/, /hedging/, /one-failure/];
-    for (const part of [
-      ...protocols,
-      /soak/,
-      /compat.test$/,
-      /compat.* three nodes/,
-      /access\/walk/,
-      /combined/,
-      /nemesis/,
-      /released/,
-    ])
-      assert.ok(
-        required.some((name) => part.test(name)),
-        String(part),
-      );
-  }
+void test('a step that the deadline stops counts as failed if one of its tests has failed by then', async () => {
+  const log = join(scratch(), 'step.log');
+  const failures: number[] = [];
+  const step: Step = { name: 'failing', lane: 'real', command: ['sh', '-c', 'echo "✖ a test"; sleep 1000; true'] };
+  const deadlineMs = performance.now() + 1_500;
+  await runSteps([step], { deadlineMs, logOf: () => log, ended: (_, { failed }) => failures.push(failed) });
+  assert.deepEqual(failures, [1]);
+});
+
+void test('the report finds the commands that replay failed seeds, each once', () => {
+  const replay = 'replay: npm run suite -- sim --nodes 3 --slots 64 --combined --seeds 1 --seed 7 --trace';
+  assert.deepEqual(replaysIn(`VIOLATION lost\n${replay}\n  actual: '${replay}\\n'`), [replay]);
+  assert.deepEqual(replaysIn('ℹ fail 1'), []);
 });

@@ -1,9 +1,10 @@
-/** What `.ci/run` must pass besides `npm test`: a fixed set of steps, and one share of the other test files. */
+/** What `.ci/run` runs besides `npm test`: a fixed set of steps that must pass, and other test files while there is time. */
 
 import { LAST_RELEASE } from '../released/release.ts';
 import { usualSeconds } from './durations.ts';
+import type { History } from './history.ts';
 import { programStep, type Step, testStep } from './steps.ts';
-import { COMPAT_ON_THREE_NODES } from './suites.ts';
+import { COMPAT_ON_THREE_NODES, COMPAT_UNDER_A_LEASE } from './suites.ts';
 
 /** The simulations of batches, leases, hedging and one failure. */
 const PROTOCOLS = [
@@ -16,6 +17,7 @@ const PROTOCOLS = [
 const FIXED: readonly Step[] = [
   testStep('redis-compat-tests/compat.test'),
   COMPAT_ON_THREE_NODES,
+  COMPAT_UNDER_A_LEASE,
   testStep('test/access/walk.test'),
   testStep('test/docs/references.test'),
   testStep('test/sim/node/combined.test'),
@@ -28,15 +30,40 @@ const FIXED: readonly Step[] = [
   programStep('alone', 'test/soak/main --minutes 3 --seed 1 --no-upgrade', 'network namespaces', 'tar'),
 ];
 
-/** Every test file runs at least once in so many successive commits. */
+/** Each of these runs as many seeds of the commit as its test file in the fixed set runs from seed 1. */
+const SEEDED = [
+  'test/sim/main --combined --slots 64 --seeds 10',
+  'test/sim/main --combined --one-failure --slots 64 --seeds 6',
+  'test/sim/archive/main --seeds 4',
+];
+
+/** The seeds of a commit lie above those that the suites and the manual use. */
+const LOWEST_COMMIT_SEED = 1_000_000_000;
+
+/** So many successive commits have every test file in their shares. */
 export const SHARES = 24;
 
-export function fixedSteps(): Step[] {
-  return FIXED.map((step) => ({ ...step, isRequired: true }));
+/** The seeds are in the names of their steps, so the report shows them. */
+export function fixedSteps({ commit }: History): Step[] {
+  const seed = LOWEST_COMMIT_SEED + Number.parseInt(commit.slice(0, 7), 16);
+  const seeded = SEEDED.map((line) => programStep('simulated', `${line} --seed ${seed}`));
+  return [...FIXED, ...seeded].map((step) => ({ ...step, isRequired: true }));
+}
+
+/**
+ * Chooses among test files those that have changed since the last release, newest first, and the commit's share. The two
+ * lists take turns, so that many changes do not keep the other files from ever running.
+ */
+export function changedAndShare(files: readonly Step[], history: History): Step[] {
+  const byPath = new Map(files.map((step) => [`${step.name}.ts`, step]));
+  const changed = history.changed.flatMap((path) => byPath.get(path) ?? []);
+  const share = shareOf(files, history.count);
+  const inTurns = changed.flatMap((step, i) => [step, ...share.slice(i, i + 1)]);
+  return [...new Set([...inTurns, ...share])];
 }
 
 /** Deals the steps out like cards, from the longest down, so that all shares take about the same time. */
-export function shareOf(steps: readonly Step[], turn: number): Step[] {
+function shareOf(steps: readonly Step[], turn: number): Step[] {
   return steps
     .toSorted((a, b) => usualSeconds(b) - usualSeconds(a) || (a.name < b.name ? -1 : 1))
     .filter((_, i) => i % SHARES === turn % SHARES);

@@ -7,17 +7,18 @@ import { describeMissing, PROGRAMS_ARE_REQUIRED } from '../support/programs.ts';
 import { SHARES } from './ci.ts';
 import { saveDurations } from './durations.ts';
 import { CheckRecord } from './record.ts';
-import { type Outcome, runSteps } from './run-steps.ts';
+import { type Outcome, replaysIn, runSteps } from './run-steps.ts';
 import { quickTests, shortTests, stepsOf } from './selection.ts';
 import { type Step, testFiles } from './steps.ts';
 import { describeSuites } from './suites.ts';
 
 const HELP = `npm test              the tour of all features, and the fast test files
 npm test -- TEXT ...  the test files whose paths contain a text, without their long tests
-npm run check -- quick|ci|short|full|SUITE|TEXT ... [options]
+npm run check -- quick|ci|changed|short|full|SUITE|TEXT ... [options]
 
   quick             the suite lint, and npm test
-  ci                what .ci/run must pass after quick: a fixed set, and one of ${SHARES} shares of the other test files
+  ci                what .ci/run must pass after quick: a fixed set, and simulations on seeds that come from the commit
+  changed           the other test files that have changed since the last release, newest first, and one of ${SHARES} shares of all
   short             all test files, without their long tests
   full              all suites:
 
@@ -27,7 +28,6 @@ ${describeSuites((suite) => suite.steps().length > 0)}
 
   --resume          leaves out the steps that have passed since the sources last changed
   --seconds N       stops after this time, and lists the steps that it left out
-  --turn N          chooses the share of ci; .ci/run passes the number of commits (0)
   --list            prints the steps instead of running them
   --short           chooses and runs test files as npm test does
   --save-durations  writes the times of the steps that passed to test/check/durations.json
@@ -47,18 +47,16 @@ const { values, positionals } = commandLine(
       list: flag,
       short: flag,
       seconds: { type: 'string' },
-      turn: { type: 'string', default: '0' },
       'save-durations': flag,
     },
     allowPositionals: true,
   },
-  ['seconds', 'turn'],
+  ['seconds'],
 );
 
 function chosenSteps(): Step[] {
-  if (!values.short && positionals.length === 0) refuse('name quick, ci, short, full or a suite');
-  if (!/^\d+$/.test(values.turn)) refuse('--turn takes a whole number');
-  const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name, Number(values.turn)));
+  if (!values.short && positionals.length === 0) refuse('name quick, ci, changed, short, full or a suite');
+  const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name));
   const unknown = positionals.find((name) => stepsFor(name).length === 0);
   if (unknown !== undefined) refuse(`no step matches ${unknown}`);
   const steps = positionals.length === 0 ? quickTests() : positionals.flatMap(stepsFor);
@@ -106,8 +104,11 @@ async function check(steps: readonly Step[]): Promise<boolean> {
   if (positionals.length === 0)
     console.log(`${testFiles().length - steps.length} slower test files are left to npm run check`);
   if (missing !== undefined) console.log(`Tests that need these missing programs were skipped: ${missing}`);
-  for (const [step, { failed }] of outcomes)
-    if (failed > 0) console.log(`FAIL ${step.name}: see ${relative('.', record.logOf(step))}`);
+  for (const [step, { failed }] of outcomes) {
+    if (failed === 0) continue;
+    console.log(`FAIL ${step.name}: see ${relative('.', record.logOf(step))}`);
+    for (const line of replaysIn(readFileSync(record.logOf(step), 'utf8'))) console.log(`  ${line}`);
+  }
   console.log(countsText({ passed: total('passed'), failed: total('failed'), skipped: total('skipped') }));
   return total('failed') === 0;
 }

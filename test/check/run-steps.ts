@@ -15,9 +15,12 @@ const AT_ONCE = 2;
 /** A step that takes longer than this counts as hanging. Simulations may wait long for the processor. */
 const timeoutMsOf = ({ lane }: Step): number => (lane === 'simulated' ? 80 : 20) * 60_000;
 
-/** A step that the deadline stops after this long has failed, so that the deadline does not hide a hanging test. */
+/**
+ * A step that the deadline stops after this long has failed, so that the deadline does not hide a hanging test. The margin
+ * allows for a slow machine, and for a test that must first build a release.
+ */
 const overdueMsOf = (step: Step): number =>
-  step.lane === 'simulated' ? Infinity : 60_000 + 5_000 * usualSeconds(step);
+  step.lane === 'simulated' ? Infinity : 300_000 + 5_000 * usualSeconds(step);
 
 export interface Outcome {
   readonly passed: number;
@@ -51,7 +54,7 @@ export async function runSteps(steps: readonly Step[], runner: StepRunner): Prom
   await drain('idle', 1);
 }
 
-/** Returns undefined if the step does not fit into the time that is left. */
+/** Returns undefined if the step does not fit into the time that is left, and none of its tests has failed by then. */
 async function runStep(step: Step, logPath: string, leftMs: number): Promise<Outcome | undefined> {
   const { command, env, lane, needs = [] } = step;
   if (leftMs <= 0) return undefined;
@@ -75,8 +78,10 @@ async function runStep(step: Step, logPath: string, leftMs: number): Promise<Out
   const timer = setTimeout(stop, Math.min(leftMs, timeoutMsOf(step)));
   const [status] = (await once(child, 'exit')) as [number | null];
   clearTimeout(timer);
-  if (isStopped && leftMs < Math.min(timeoutMsOf(step), overdueMsOf(step))) return undefined;
-  return { ...countsIn(readFileSync(logPath, 'utf8'), status === 0), seconds: (performance.now() - startMs) / 1000 };
+  const output = readFileSync(logPath, 'utf8');
+  const isCutShort = isStopped && leftMs < Math.min(timeoutMsOf(step), overdueMsOf(step));
+  if (isCutShort && !/^ *✖ /mu.test(output)) return undefined;
+  return { ...countsIn(output, status === 0), seconds: (performance.now() - startMs) / 1000 };
 }
 
 /** Reads the totals of Node's test runner. A step without them counts as one test, and its exit code always counts. */
@@ -87,4 +92,9 @@ export function countsIn(output: string, hasSucceeded: boolean): Omit<Outcome, '
   const skipped = Math.max(total('skipped'), output.match(/^ *﹣ /gmu)?.length ?? 0);
   const failed = Math.max(total('fail') + total('cancelled'), Number(!hasSucceeded));
   return { passed: total('pass') || Number(failed + skipped === 0), failed, skipped };
+}
+
+/** Returns the commands with which a simulation says that its failed seeds can be replayed. */
+export function replaysIn(output: string): string[] {
+  return [...new Set(output.match(/replay: npm run [\w :.-]+/g))];
 }

@@ -1,8 +1,10 @@
 /** Which steps the words of a command line choose. */
 
-import { fixedSteps, shareOf } from './ci.ts';
+import { LAST_RELEASE } from '../released/release.ts';
+import { changedAndShare, fixedSteps } from './ci.ts';
 import { inRunningOrder, usualSeconds } from './durations.ts';
-import { type Step, testFiles, testStep } from './steps.ts';
+import { type History, readHistory } from './history.ts';
+import { ROOT, type Step, testFiles, testStep } from './steps.ts';
 import { SUITES } from './suites.ts';
 
 /** `npm test` runs these files although they are slow. They start first, and the fast files run beside them. */
@@ -33,17 +35,17 @@ export function shortTests(text: string): Step[] {
   return inRunningOrder(files.map((file) => testStep(file)));
 }
 
-/** The fixed set, and this turn's share of the files that neither it nor `npm test` has. */
-function ciSteps(turn: number): Step[] {
-  const fixed = fixedSteps();
-  const taken = new Set([...quickTests(), ...fixed].map(({ name }) => name));
+/** The changed files and the commit's share, among those that neither the fixed set nor `npm test` has. */
+function changedSteps(history: History): Step[] {
+  const taken = new Set([...quickTests(), ...fixedSteps(history)].map(({ name }) => name));
   const others = shortTests('').filter(({ name }) => !taken.has(name));
-  return [...fixed, ...shareOf(others, turn)];
+  return changedAndShare(others, history);
 }
 
 /** Returns the steps of a set that the help names, or of a suite. Any other name chooses the steps whose names contain it. */
-export function stepsOf(name: string, turn = 0): Step[] {
-  if (name === 'ci') return ciSteps(turn);
+export function stepsOf(name: string, history = (): History => readHistory(ROOT, LAST_RELEASE)): Step[] {
+  if (name === 'ci') return fixedSteps(history());
+  if (name === 'changed') return changedSteps(history());
   if (name === 'quick') return [...stepsOf('lint'), ...quickTests()];
   if (name === 'short') return shortTests('');
   const suite = SUITES[name];

@@ -42,6 +42,12 @@ export const COMPAT_ON_THREE_NODES: Step = {
   lane: 'alone',
 };
 
+export const COMPAT_UNDER_A_LEASE: Step = {
+  ...testStep('redis-compat-tests/compat.test', { KVORUM_LEASED_NODES: '3' }),
+  name: 'redis-compat-tests/compat.test under a lease',
+  lane: 'alone',
+};
+
 const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
 
 export const SUITES: Readonly<Record<string, Suite>> = {
@@ -54,11 +60,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
         .filter((file) => file !== 'test/released/upgrade.test')
         .map((file) => testStep(file, { [LONG_TESTS]: '1' })),
       COMPAT_ON_THREE_NODES,
-      {
-        ...testStep('redis-compat-tests/compat.test', { KVORUM_LEASED_NODES: '3' }),
-        name: 'redis-compat-tests/compat.test under a lease',
-        lane: 'alone',
-      },
+      COMPAT_UNDER_A_LEASE,
       {
         ...testStep('redis-compat-tests/compat.test', { KVORUM_EMULATING_NODES: '3' }),
         name: 'redis-compat-tests/compat.test as one server',
