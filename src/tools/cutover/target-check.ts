@@ -64,7 +64,7 @@ export class TargetCheck {
 
 /** Returns none if the server does not allow CONFIG GET. */
 async function settingsAt(connection: NodeConnection): Promise<Info> {
-  const reply = await connection.read('CONFIG', 'GET', ...REDIS_SETTINGS).catch((error: unknown) => {
+  const reply = await connection.readOnce(['CONFIG', 'GET', ...REDIS_SETTINGS]).catch((error: unknown) => {
     if (error instanceof NodeError && error.isAnswer) return [];
     throw error;
   });
