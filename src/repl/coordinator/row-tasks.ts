@@ -204,12 +204,12 @@ export class NoOpWrite implements RowTask {
 }
 
 export class ChangeOf<R> implements RowTask {
-  readonly elements: ElementsSent;
+  readonly elements: ElementsNeeded;
   private readonly change: RowChange<R>;
   private readonly answer: (outcome: ChangeOutcome<R>) => void;
   private reply: R | undefined = undefined;
 
-  constructor(change: RowChange<R>, answer: (outcome: ChangeOutcome<R>) => void, elements: ElementsSent) {
+  constructor(change: RowChange<R>, answer: (outcome: ChangeOutcome<R>) => void, elements: ElementsNeeded) {
     this.elements = elements;
     this.change = change;
     this.answer = answer;

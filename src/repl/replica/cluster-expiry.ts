@@ -6,15 +6,13 @@
  *
  * Reads do not depend on active expiry. At every consistency level, commands treat an expired key as absent.
  *
- * Invariant: at most one expiry per row is in flight, and at most `MAX_IN_FLIGHT` in total.
+ * Invariant: at most one expiry per row is in flight, and at most `MAX_IN_FLIGHT` plus `MAX_SLICED` in total.
  */
 
 import { latin1 } from '../../util/bytes.ts';
 import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Store } from '../../engine/store.ts';
-import { packCollection, PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
-import { Elements } from '../../keyspace/cells/elements.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import {
@@ -24,11 +22,10 @@ import {
   fieldDeadlines,
   rowDeadlines,
 } from '../../keyspace/rows/deadline-index.ts';
-import { earliestDeadline, removeDueFields, tidyDeadlines } from '../../keyspace/rows/field-deadlines.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
-import { Row } from '../../keyspace/rows/row.ts';
-import { decodeRowState, deletedRowState, encodeRowState } from '../../keyspace/state/row-state.ts';
+import { type WithoutDueFields, withoutDueFields } from '../../keyspace/state/due-fields.ts';
+import { decodeRowState } from '../../keyspace/state/row-state.ts';
 import { tombstoneOf } from '../../keyspace/state/given-rows.ts';
 import { coordinatorOrder } from '../../cluster/staying-replicas.ts';
 
@@ -44,8 +41,17 @@ const MAX_IN_FLIGHT = 256;
  */
 const EXPIRY_TIMEOUT_MS = 2_000;
 
-/** The maximum number of hash fields that one write removes. */
-const REMOVED_FIELDS = 1_000;
+/** The most fields that a sweep removes from one hash. They are few, because it may start on many hashes in one tick. */
+const SWEPT_FIELDS = 16;
+
+/** Further expired fields of a hash are removed in slices of this size, one write after another. */
+const SLICE_FIELDS = 200;
+
+/** What a slice is charged to the background budget: about its time at the coordinator. */
+const SLICE_MS = 3;
+
+/** The most hashes that are in slices at a time. The others are left to later sweeps, so that keys expire meanwhile. */
+const MAX_SLICED = 16;
 
 /** Returns the row's state after expiry, or undefined if nothing has expired. */
 type Expire = (state: Uint8Array | undefined, nowMs: number) => Uint8Array | undefined;
@@ -67,9 +73,12 @@ export interface ClusterExpiryOptions {
    * another node would revoke the lease.
    */
   leaseholderOf?(slot: number): MemberId | undefined;
+  /** It passes a large collection as a reference to this node's copy. */
   readonly change: Change;
-  /** Like `change`, but does not load the elements of large collections. */
+  /** Like `change`, but this node need not have the elements of a large collection. */
   readonly changeHead: Change;
+  /** Waits for the background budget after so much work. Resolves to false if nothing may expire now. */
+  rest(workedMs: number): Promise<boolean>;
   /** Returns the wall-clock time. */
   nowMs(): number;
   /** Called after this node has deleted an expired key. */
@@ -83,6 +92,8 @@ export class ClusterExpiry {
   private readonly rows: DueWalk;
   private readonly hashes: DueWalk;
   private readonly inFlight = new Set<RowName>();
+  /** The hashes that are waiting for their next slice, or writing it. */
+  private readonly sliced = new Set<RowName>();
 
   constructor(options: ClusterExpiryOptions) {
     this.options = options;
@@ -96,16 +107,9 @@ export class ClusterExpiry {
     const { options } = this;
     const mayWrite = (): boolean => true;
     const most = Math.min(SWEPT_ROWS, Math.ceil(ROWS_PER_MS * sliceMs));
-    const endRow: DueEnding = (key) =>
-      this.expire(latin1(key), options.changeHead, tombstoneIfExpired, (row) => options.onExpired(row));
-    const endFields: DueEnding = (key) => {
-      // The replicated write calls `expire` once for each attempt. `left` holds the result of the last attempt.
-      let left: WithoutDueFields | undefined;
-      const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, nowMs))?.state;
-      return this.expire(latin1(key), options.change, expire, (row) => {
-        if (left !== undefined && left.removed.length > 0) options.onExpiredFields(row, left.removed, left.isGone);
-      });
-    };
+    const endRow: DueEnding = (key) => this.ifResponsible(latin1(key), (row) => this.expireRow(row));
+    const endFields: DueEnding = (key) =>
+      this.ifResponsible(latin1(key), (row) => this.expireFields(row, SWEPT_FIELDS));
     const more = await this.rows.sweep(options.nowMs(), mayWrite, endRow, most);
     const moreFields = await this.hashes.sweep(options.nowMs(), mayWrite, endFields, most);
     return more || moreFields;
@@ -116,11 +120,43 @@ export class ClusterExpiry {
     return isSweeper(this.options, slot);
   }
 
-  /** Starts to expire the row if this node is responsible for its slot. */
-  private expire(row: RowName, change: Change, expired: Expire, ended: (row: RowName) => void): Ended {
-    const { inFlight, options } = this;
+  private ifResponsible(row: RowName, start: (row: RowName) => void): Ended {
+    const { inFlight } = this;
     if (inFlight.size >= MAX_IN_FLIGHT) return 'stop';
-    if (inFlight.has(row) || !isSweeper(options, slotOfRow(row))) return 'on';
+    if (!inFlight.has(row) && !this.sliced.has(row) && this.sweeps(slotOfRow(row))) start(row);
+    return 'on';
+  }
+
+  private expireRow(row: RowName): void {
+    const { options } = this;
+    this.write(row, options.changeHead, tombstoneIfExpired, (isChanged) => {
+      if (isChanged) options.onExpired(row);
+    });
+  }
+
+  private expireFields(row: RowName, most: number): void {
+    const { options, sliced } = this;
+    const { store } = options;
+    // The replicated write calls `expire` once for each attempt. `left` holds the result of the last attempt.
+    let left: WithoutDueFields | undefined;
+    const expire: Expire = (state, nowMs) => (left = withoutDueFields(state, { store, row, nowMs, most }))?.state;
+    this.write(row, options.change, expire, (isChanged) => {
+      sliced.delete(row);
+      if (!isChanged || left === undefined) return;
+      if (left.removed.length > 0) options.onExpiredFields(row, left.removed, left.isGone);
+      if (left.hasMore && sliced.size < MAX_SLICED) void this.nextSlice(row);
+    });
+  }
+
+  private async nextSlice(row: RowName): Promise<void> {
+    this.sliced.add(row);
+    const mayGoOn = await this.options.rest(SLICE_MS);
+    if (mayGoOn && this.sweeps(slotOfRow(row))) this.expireFields(row, SLICE_FIELDS);
+    else this.sliced.delete(row);
+  }
+
+  private write(row: RowName, change: Change, expired: Expire, ended: (isChanged: boolean) => void): void {
+    const { inFlight, options } = this;
     inFlight.add(row);
     const apply = (state: Uint8Array | undefined): { state: Uint8Array | undefined; reply: boolean } => {
       const after = expired(state, options.nowMs());
@@ -128,9 +164,8 @@ export class ClusterExpiry {
     };
     change(row, apply, EXPIRY_TIMEOUT_MS, (outcome) => {
       inFlight.delete(row);
-      if (outcome.kind === 'done' && outcome.reply) ended(row);
+      ended(outcome.kind === 'done' && outcome.reply);
     });
-    return 'on';
   }
 }
 
@@ -155,27 +190,4 @@ function tombstoneIfExpired(state: Uint8Array | undefined, nowMs: number): Uint8
   if (lock !== undefined) return undefined;
   if (type === rowType.DELETED || expiresAtMs === 0 || expiresAtMs > nowMs) return undefined;
   return tombstoneOf(state);
-}
-
-interface WithoutDueFields {
-  readonly state: Uint8Array;
-  readonly removed: readonly Uint8Array[];
-  readonly isGone: boolean;
-}
-
-/** Returns the hash without up to `REMOVED_FIELDS` of its expired fields, or undefined if none has expired. */
-export function withoutDueFields(state: Uint8Array | undefined, nowMs: number): WithoutDueFields | undefined {
-  if (state === undefined) return undefined;
-  const decoded = decodeRowState(state);
-  // A transaction that has locked the hash may have read its fields, so no field is removed while the hash is locked.
-  if (decoded.type !== rowType.HASH || decoded.lock !== undefined) return undefined;
-  const { count, meta, end } = readCollectionHead(decoded.value);
-  const dueMs = earliestDeadline(meta);
-  if (dueMs === 0 || dueMs > nowMs) return undefined;
-  const elements = new Elements(new Row(0), new PackedElements(decoded.value, end), count, meta);
-  const removed = removeDueFields(elements, nowMs, REMOVED_FIELDS);
-  tidyDeadlines(elements);
-  if (elements.count === 0) return { state: deletedRowState(decoded.modified), removed, isGone: true };
-  const value = packCollection(elements.count, elements.meta, elements.merged());
-  return { state: encodeRowState({ ...decoded, value }), removed, isGone: false };
 }

@@ -18,7 +18,7 @@ export class Sweeper {
     this.mayWrite = () => replicated() === undefined && !server.busy.isOn && !server.following.isOn;
   }
 
-  private get maySweep(): boolean {
+  get maySweep(): boolean {
     const { keyspace, sweepsExpired, pause, busy } = this.server;
     return keyspace.store.refusal === undefined && sweepsExpired && pause.mode === 'none' && !busy.isOn;
   }

@@ -41,6 +41,7 @@ void test('the first healthy replica ends rows whose deadline has passed', async
         state: node.state,
         view: node.view,
         change: () => assert.fail('no fields are due'),
+        rest: () => assert.fail('no fields are due'),
         onExpiredFields: () => assert.fail('no fields are due'),
         changeHead: (row, change, timeoutMs, done) => {
           submitted++;
@@ -143,6 +144,7 @@ void test('a large collection whose cells were lost is ended like any other', as
     state,
     view,
     change: () => assert.fail('no fields are due'),
+    rest: () => assert.fail('no fields are due'),
     onExpiredFields: () => assert.fail('no fields are due'),
     changeHead: (name, change, timeoutMs, done) => coordinator.changeHead(name, change, kernel.nowMs + timeoutMs, done),
     nowMs: () => Math.floor(BENCH_MS + kernel.nowMs),
@@ -190,6 +192,7 @@ void test('a row that a damaged table may hold does not keep those behind it', a
     state,
     view,
     change: () => assert.fail('no fields are due'),
+    rest: () => assert.fail('no fields are due'),
     onExpiredFields: () => assert.fail('no fields are due'),
     changeHead: (row, change, timeoutMs, done) => {
       ended.push(row);

@@ -5,7 +5,8 @@ import { test } from 'node:test';
 import { must } from '../../../src/util/assert.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 import { lookup } from '../../../src/engine/store.ts';
-import { ClusterExpiry, withoutDueFields } from '../../../src/repl/replica/cluster-expiry.ts';
+import { ClusterExpiry } from '../../../src/repl/replica/cluster-expiry.ts';
+import { type WithoutDueFields, withoutDueFields } from '../../../src/keyspace/state/due-fields.ts';
 import { PackedElements, readCollectionHead } from '../../../src/keyspace/cells/element-pack.ts';
 import { Elements, ELEMENT } from '../../../src/keyspace/cells/elements.ts';
 import { DEADLINE, DUE, earliestDeadline, setFieldDeadline } from '../../../src/keyspace/rows/field-deadlines.ts';
@@ -14,6 +15,7 @@ import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { decodeRowState, encodeRowState } from '../../../src/keyspace/state/row-state.ts';
 import type { Version } from '../../../src/keyspace/versions/version.ts';
 import { Row } from '../../../src/keyspace/rows/row.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 import { Prng } from '../../sim/prng.ts';
 import { BENCH_MS, rowOf, threeMembers } from '../replica-bench.ts';
 import { TestCluster, type TestNode } from '../replica-cluster.ts';
@@ -53,17 +55,21 @@ function recordsOf(node: TestNode, nowMs: number): number {
 
 const VERSION: Version = { stamp: BENCH_MS * 1000, actor: 1 };
 
+function sweptAt(state: Uint8Array, nowMs: number): WithoutDueFields | undefined {
+  return withoutDueFields(state, { store: new MemoryStore(), row: rowOf('key'), nowMs, most: 10 });
+}
+
 void test('due fields leave a state, the last one ends it', () => {
   const state = hashState({ a: 100, b: 200, c: 0, d: 300 }, VERSION);
-  assert.equal(withoutDueFields(state, 99), undefined);
-  const { state: some, removed, isGone } = must(withoutDueFields(state, 200), 'fields are due');
+  assert.equal(sweptAt(state, 99), undefined);
+  const { state: some, removed, isGone } = must(sweptAt(state, 200), 'fields are due');
   assert.deepEqual({ removed, isGone }, { removed: [Uint8Array.of(97), Uint8Array.of(98)], isGone: false });
   assert.deepEqual(namesOf(some), ['c', 'd']);
   assert.equal(earliestDeadline(readCollectionHead(decodeRowState(some).value).meta), 300);
-  const { state: one } = must(withoutDueFields(some, 1000), 'fields are due');
+  const { state: one } = must(sweptAt(some, 1000), 'fields are due');
   assert.deepEqual(namesOf(one), ['c']);
-  assert.equal(withoutDueFields(one, 1e6), undefined);
-  const last = must(withoutDueFields(hashState({ a: 1, b: 2 }, VERSION), 5), 'fields are due');
+  assert.equal(sweptAt(one, 1e6), undefined);
+  const last = must(sweptAt(hashState({ a: 1, b: 2 }, VERSION), 5), 'fields are due');
   assert.deepEqual([last.removed.length, last.isGone], [2, true]);
   const none = decodeRowState(last.state);
   assert.equal(none.type, rowType.DELETED);
@@ -90,6 +96,7 @@ void test('the first healthy replica removes fields whose deadline has passed', 
           node.coordinator.change(row, change, kernel.nowMs + timeoutMs, done);
         },
         changeHead: () => assert.fail('no row is due'),
+        rest: () => assert.fail('no hash has many due fields'),
         nowMs,
         onExpired: () => assert.fail('no row is due'),
         onExpiredFields: (_row, fields, isGone) => void told.push({ fields: fields.length, isGone }),
