@@ -110,6 +110,8 @@ const FIRST_RELEASE = {
   'scatter-width': 'faebcdce',
   /** Records the changes that followers need, and runs KV.FOLLOWERREAD: migration/psync/. */
   followers: 'faebcdce',
+  /** Reads lists whose positions have gaps and fractions: commands/collections/list-layout.ts. */
+  'list-gaps': 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 
@@ -134,6 +136,7 @@ export const FEATURES = [
   'search-segments',
   'scatter-width',
   'followers',
+  'list-gaps',
   ...(Object.keys(FAMILY_FEATURES) as (keyof typeof FAMILY_FEATURES)[]),
 ] as const satisfies readonly Capability[];
 export type Feature = (typeof FEATURES)[number];

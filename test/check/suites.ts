@@ -176,6 +176,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     runs: ['--seed 1'],
     needs: ['redis-server 7.0'],
   }),
+  'random-lists': program({
+    about: 'random commands on large lists, beside redis-server',
+    path: 'redis-compat-tests/random-lists',
+    lane: 'real',
+    runs: ['--seed 1 --steps 1500', '--seed 2 --steps 600 --nodes 5'],
+    needs: ['redis-server 7.0'],
+  }),
   'random-lua': program({
     about: 'random Lua programs, beside redis-server',
     path: 'redis-compat-tests/random-lua',

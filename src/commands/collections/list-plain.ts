@@ -9,8 +9,9 @@ import { eachSliced, elementsAt, isLarge, lastingElementsAt, SLICED_FROM, typedR
 import type { Command } from '../command.ts';
 import { CommandError, NO_SUCH_KEY } from '../errors.ts';
 import { rowAt } from '../key-row.ts';
+import { insertion, removal } from './list-edits.ts';
 import { editList } from './list-long.ts';
-import { boundsOf, indexOf, List, listAt, listCommand, listDoc, listOf } from './list-row.ts';
+import { boundsOf, indexOf, List, listAt, listCommand, listDoc, listOf, type Match } from './list-row.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { OK, type Reply } from '../reply.ts';
@@ -157,17 +158,12 @@ function insert(view: View, args: Args): Reply {
   if (where !== 'BEFORE' && where !== 'AFTER') throw syntaxError();
   const list = listAt(view, args, 1);
   if (list === undefined) return 0;
-  const value = args.at(4);
-  const placeOf = (pivot: number): number => (where === 'BEFORE' ? pivot : pivot + 1);
   const { length } = list;
   const search = { value: args.at(3), most: 1, reverse: false };
-  const found = editList(view, rowAt(view, args, 1), search, ([pivot = 0]) => ({
-    moves: (on) => on.movesOfInsert(placeOf(pivot)),
-    inPlace: (on) => on.insert(placeOf(pivot), value),
-    isLeftOut: () => false,
-    before: (index) => (index === placeOf(pivot) ? value : undefined),
-  }));
-  return found.length === 0 ? -1 : length + 1;
+  const found = editList(view, rowAt(view, args, 1), search, ([pivot]) =>
+    insertion(view, pivot as Match, where === 'AFTER', args.at(4)),
+  );
+  return found === 0 ? -1 : length + 1;
 }
 
 function removeEqual(view: View, args: Args): Reply {
@@ -175,17 +171,9 @@ function removeEqual(view: View, args: Args): Reply {
   const row = typedRowAt(view, args, 1, rowType.LIST);
   if (!row.live) return 0;
   const search = { value: args.at(3), most: count === 0 ? Infinity : Math.abs(count), reverse: count < 0 };
-  const found = editList(view, row, search, (indexes) => {
-    let next = 0;
-    return {
-      moves: (list) => list.movesOfRemove(indexes),
-      inPlace: (list) => list.remove(indexes),
-      isLeftOut: (index) => index === indexes[next] && ++next > 0,
-      before: () => undefined,
-    };
-  });
+  const found = editList(view, row, search, (matches) => removal(view, matches));
   view.removeIfEmpty(row);
-  return found.length;
+  return found;
 }
 
 function trim(view: View, args: Args): Reply {

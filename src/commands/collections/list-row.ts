@@ -1,263 +1,312 @@
 /**
- * A list as the elements of a row. An element's key is its position, u64 BE. Positions have no gaps, so the position
- * of an index is simply calculated, and a push or pop writes one element however long the list is or was. The meta
- * bytes hold the first position (u64 BE); if empty it is MIDDLE, where lists begin.
+ * A list as the elements of a row. list-keys.ts has their keys, and list-layout.ts says which keys are in use. A push or
+ * pop writes one element however long the list is or was. An index in the middle of the layout is found through the
+ * cached ranks, like a rank in a sorted set.
  *
- * Invariants: the elements are those at first … first + count - 1; walks begin and end at live positions, so they
- * never meet the tombstones of pops.
- *
- * Positions are safe integers: at a million pushes a second on one side they last for 142 years.
+ * Invariant: walks begin and end at the bounds of the layout, so they never meet the tombstones of pops.
  */
 
-import { copyOf, equalBytes } from '../../util/bytes.ts';
+import { copyOf } from '../../util/bytes.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { countIn, ranksOf } from '../../keyspace/cells/element-places.ts';
 import { type Elements, ELEMENT } from '../../keyspace/cells/elements.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { blockEnd, blockStart, ListBlocks } from '../../keyspace/cells/list-blocks.ts';
-import { readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import { checkStored } from '../errors.ts';
+import { isWhole, MIDDLE, POSITION_BYTES, positionKey, positionOf } from './list-keys.ts';
+import { ListLayout, type Run } from './list-layout.ts';
 
 export const listCommand = commandsOf('list');
 export const listDoc = docsOf('list');
 
-/** Position of a new list's first element. */
-export const MIDDLE = 2 ** 52;
-
-const POSITION_BYTES = 8;
-
 /** More elements than this at an end are deleted as a range, which slows readers down until it is compacted away. */
 const DROPPED_ONE_BY_ONE = 500;
+
+/** An index that is so near to an end of the middle is found by a walk from there, which needs no ranks. */
+const WALKED_ELEMENTS = 128;
+
+/** When pops reach the middle, one walk looks so far for a run, so that the next pops need none. */
+const UNCOVERED_ELEMENTS = 64;
+const UNCOVERED_BYTES = 16 * 1024;
 
 /** An end of a list. */
 export type End = 'head' | 'tail';
 
+/** An element that a search has found. */
+export interface Match {
+  readonly index: number;
+  readonly key: Uint8Array;
+}
+
+export interface Listed {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** All methods but `push` may throw `Miss`. */
 export class List {
-  private readonly elements: Elements;
-  private first: number;
+  readonly elements: Elements;
+  readonly layout: ListLayout;
 
   constructor(elements: Elements) {
     this.elements = elements;
-    const { meta } = elements;
-    this.first = meta.length === 0 ? MIDDLE : readStamp(meta, 0);
+    this.layout = new ListLayout(elements.meta);
   }
 
   get length(): number {
     return this.elements.count;
   }
 
-  /** The keys of the first and the last element. */
-  get ends(): [Uint8Array, Uint8Array] {
-    return [positionKey(this.first), positionKey(this.first + this.length - 1)];
+  get isInCells(): boolean {
+    return this.elements.base instanceof CellElements;
   }
 
-  /** The element at an index in [0, length), valid until the tick ends. Throws `Miss`. */
+  /** Requires: 0 ≤ index < length. */
+  keyAt(index: number): Uint8Array {
+    const { layout } = this;
+    return layout.isInMiddle(index) ? this.keyInMiddle(index) : positionKey(layout.positionAt(index));
+  }
+
+  private keyInMiddle(index: number): Uint8Array {
+    const { elements, layout } = this;
+    const fromHead = index - layout.head;
+    const fromTail = layout.middle - 1 - fromHead;
+    const nearest = Math.min(fromHead, fromTail);
+    const ranks = nearest > WALKED_ELEMENTS ? ranksOf(elements, ELEMENT, this.length) : undefined;
+    const start = ranks?.startAt(index, false);
+    let skip = start?.skip ?? nearest;
+    let found: Uint8Array | undefined;
+    elements.each(ELEMENT, start?.range ?? { ...layout.middleRange, reverse: fromTail < fromHead }, (key) => {
+      if (skip-- === 0) found = copyOf(key);
+      return found === undefined;
+    });
+    checkStored(found !== undefined, 'an element at every index of a list');
+    return found;
+  }
+
+  /** Returns the index of the element with this key, or undefined if there is none. */
+  indexOfKey(key: Uint8Array): number | undefined {
+    const { elements, layout, length } = this;
+    for (const { start, end, position } of isWhole(key) ? layout.runs(length) : []) {
+      const index = start + positionOf(key) - position;
+      if (index >= start && index < end) return index;
+    }
+    if (layout.middle === 0 || !elements.has(ELEMENT, key)) return undefined;
+    return layout.head + countIn(elements, ELEMENT, { lower: layout.middleRange.lower, upper: key }, length);
+  }
+
+  /** The element at an index in [0, length), valid until the tick ends. */
   at(index: number): Uint8Array {
-    const value = this.elements.get(ELEMENT, positionKey(this.first + index));
+    const value = this.elements.get(ELEMENT, this.keyAt(index));
     checkStored(value !== undefined, 'an element at every position of a list');
     return value;
   }
 
   /** Requires: 0 ≤ index < length. */
   set(index: number, value: Uint8Array): void {
-    this.elements.replace(ELEMENT, positionKey(this.first + index), value);
+    this.elements.replace(ELEMENT, this.keyAt(index), value);
   }
 
   push(end: End, value: Uint8Array): void {
-    const { elements } = this;
-    if (end === 'tail') elements.add(ELEMENT, positionKey(this.first + elements.count), value);
+    const { elements, layout } = this;
+    if (end === 'tail') elements.add(ELEMENT, positionKey(layout.positionAt(elements.count)), value);
     else {
-      this.startAt(this.first - 1);
-      // The meta bytes hold exactly the first position.
-      elements.add(ELEMENT, elements.meta, value);
+      const position = layout.pushHead();
+      const meta = layout.encode();
+      elements.meta = meta;
+      // The short form of the meta bytes is the key of the first element.
+      elements.add(ELEMENT, layout.edits === 0 ? meta : positionKey(position), value);
     }
   }
 
-  /** Pops an element; its bytes are valid until the tick ends. Requires: not empty. Throws `Miss`. */
+  /** Pops an element; its bytes are valid until the tick ends. Requires: not empty. */
   pop(end: End): Uint8Array {
     const { elements } = this;
-    const isFirst = end === 'head' && elements.meta.length > 0;
-    const key = isFirst ? elements.meta : positionKey(end === 'head' ? this.first : this.first + elements.count - 1);
+    this.uncover(end);
+    const isFirst = end === 'head' && elements.meta.length === POSITION_BYTES;
+    const key = isFirst ? elements.meta : this.keyAt(end === 'head' ? 0 : elements.count - 1);
     const value = elements.take(ELEMENT, key);
     checkStored(value !== undefined, 'an element at each end of a list');
-    if (end === 'head') this.startAt(this.first + 1);
+    this.dropped(end, 1, key);
     return value;
   }
 
-  /** Elements [start, end) as a range for a walk. Requires: 0 ≤ start < end ≤ length. */
-  range(start: number, end: number, reverse = false): TagRange {
-    return { lower: positionKey(this.first + start), upper: positionKey(this.first + end), reverse };
-  }
-
-  /** Calls `visit` with the elements [start, end) and their indexes until it returns false. Throws `Miss`. */
-  each(start: number, end: number, visit: (value: Uint8Array, index: number) => boolean | void, reverse = false): void {
-    if (start >= end) return;
-    let index = reverse ? end - 1 : start;
-    this.elements.each(ELEMENT, this.range(start, end, reverse), (_key, value) => {
-      const at = index;
-      index += reverse ? -1 : 1;
-      return visit(value, at);
+  /** If the middle has reached this end, makes a run of its outer elements, as far as they have successive positions. */
+  private uncover(end: End): void {
+    const { elements, layout } = this;
+    if (layout.middle === 0 || !layout.isInMiddle(end === 'head' ? 0 : this.length - 1)) return;
+    const step = end === 'head' ? 1 : -1;
+    let [outer, count, bytes] = [0, 0, 0];
+    elements.each(ELEMENT, { ...layout.middleRange, reverse: end === 'tail' }, (key, value) => {
+      if (count === 0) outer = positionOf(key);
+      if (!isWhole(key) || positionOf(key) !== outer + step * count) return false;
+      return ++count < UNCOVERED_ELEMENTS && (bytes += value.length) < UNCOVERED_BYTES;
     });
+    if (count === 0) return;
+    if (end === 'head') layout.growHead(outer, count);
+    else layout.growTail(outer - count + 1, count);
   }
 
-  /** Copies of the elements [start, end). Throws `Miss`. */
+  /** Elements [start, end) as a range for a walk. Requires: 0 ≤ start < end ≤ length. */
+  range(start: number, end: number, reverse = false): Required<TagRange> {
+    return { lower: this.boundAt(start), upper: this.boundAt(end), reverse };
+  }
+
+  /** Returns a key that has exactly so many elements below it. */
+  private boundAt(index: number): Uint8Array {
+    const { layout } = this;
+    return index === layout.head && layout.middle > 0 ? layout.middleRange.lower : this.keyAt(index);
+  }
+
+  /** Calls `visit` with the elements [start, end) until it returns false. */
+  each(start: number, end: number, visit: (value: Uint8Array) => boolean | void, reverse = false): void {
+    if (start < end) this.elements.each(ELEMENT, this.range(start, end, reverse), (_key, value) => visit(value));
+  }
+
+  /** Copies of the elements [start, end). */
   copy(start: number, end: number): Uint8Array[] {
     const values: Uint8Array[] = [];
-    this.each(start, end, (value) => {
-      values.push(copyOf(value));
-    });
+    this.each(start, end, (value) => void values.push(copyOf(value)));
     return values;
   }
 
-  /** The elements [start, end); their bytes are valid until the tick ends. Throws `Miss`. */
+  /** Copies of up to `count` elements, from a key towards an end. An element with that key is on the side of the tail. */
+  beside(key: Uint8Array, end: End, count: number): Listed[] {
+    const whole = this.range(0, this.length, end === 'head');
+    const range = end === 'head' ? { ...whole, upper: key } : { ...whole, lower: key };
+    const found: Listed[] = [];
+    this.elements.each(
+      ELEMENT,
+      range,
+      (each, value) => found.push({ key: copyOf(each), value: copyOf(value) }) < count,
+    );
+    return found;
+  }
+
+  /** The elements [start, end); their bytes are valid until the tick ends. */
   values(start: number, end: number): Uint8Array[] {
     const { base, staged } = this.elements;
     if (staged.length > 0) return this.copy(start, end);
     if (!(base instanceof CellElements)) return this.seen(start, end);
+    const run = this.layout.runs(this.length).find((each) => each.start <= start && end <= each.end);
     const note = base.note();
-    if (note === undefined) return this.copy(start, end);
+    if (note === undefined || run === undefined) return this.copy(start, end);
     const blocks = (note.blocks ??= new ListBlocks());
     const values: Uint8Array[] = [];
-    for (let from = start; from < end;) {
-      const position = this.first + from;
-      const to = Math.min(blockEnd(position) - this.first, end);
-      if (!blocks.collect(position, this.first + to, values)) {
-        this.keepBlock(base, blocks, from);
-        blocks.collect(position, this.first + to, values);
+    const past = run.position + end - run.start;
+    for (let from = run.position + start - run.start; from < past;) {
+      const to = Math.min(blockEnd(from), past);
+      if (!blocks.collect(from, to, values)) {
+        this.keepBlock(base, blocks, run, from);
+        blocks.collect(from, to, values);
       }
       from = to;
     }
     return values;
   }
 
-  /** Loads the block with the element at `index`. Throws `Miss`. */
-  private keepBlock(base: CellElements, blocks: ListBlocks, index: number): void {
-    const position = this.first + index;
-    const start = Math.max(blockStart(position) - this.first, 0);
-    const end = Math.min(blockEnd(position) - this.first, this.length);
-    base.keepBlock(blocks, this.first + start, this.copy(start, end));
+  /** Loads the part of a run that is in the block of this position. */
+  private keepBlock(base: CellElements, blocks: ListBlocks, run: Run, position: number): void {
+    const first = Math.max(blockStart(position), run.position);
+    const offset = run.start - run.position;
+    base.keepBlock(blocks, first, this.copy(first + offset, Math.min(blockEnd(position) + offset, run.end)));
   }
 
   /** Elements of a list packed in its head; their bytes do not change until the tick ends. */
   private seen(start: number, end: number): Uint8Array[] {
     const values: Uint8Array[] = [];
-    this.each(start, end, (value) => {
-      values.push(value);
-    });
+    this.each(start, end, (value) => void values.push(value));
     return values;
-  }
-
-  /** Indexes of the elements equal to `value`, at most `most`, from the tail if `reverse`; ascending. Throws `Miss`. */
-  indexesOf(value: Uint8Array, most: number, reverse = false): number[] {
-    const indexes: number[] = [];
-    this.each(
-      0,
-      this.length,
-      (each, index) => {
-        if (equalBytes(each, value)) indexes.push(index);
-        return indexes.length < most;
-      },
-      reverse,
-    );
-    return reverse ? indexes.reverse() : indexes;
-  }
-
-  /**
-   * Inserts an element before the one at `index`, or at the end; moves the elements on the shorter side. Throws
-   * `Miss`.
-   */
-  insert(index: number, value: Uint8Array): void {
-    const { length } = this;
-    if (index < length / 2) {
-      const moved = this.copy(0, index);
-      this.push('head', moved[0] ?? value);
-      moved.forEach((each, i) => this.set(i, each));
-    } else {
-      const moved = this.copy(index, length);
-      this.push('tail', moved.at(-1) ?? value);
-      moved.forEach((each, i) => this.set(index + 1 + i, each));
-    }
-    this.set(index, value);
-  }
-
-  /** How many elements `insert` moves. */
-  movesOfInsert(index: number): number {
-    return Math.min(index, this.length - index);
-  }
-
-  /** How many elements `remove` moves. Requires: at least one index. */
-  movesOfRemove(indexes: readonly number[]): number {
-    return Math.min((indexes.at(-1) as number) + 1, this.length - (indexes[0] as number));
-  }
-
-  /**
-   * Removes the elements at these indexes, which must ascend; moves the elements on the shorter side. Throws `Miss`.
-   */
-  remove(indexes: readonly number[]): void {
-    const { length } = this;
-    const count = indexes.length;
-    if (count === 0) return;
-    const firstGone = indexes[0] as number;
-    const lastGone = indexes[count - 1] as number;
-    if (lastGone + 1 < length - firstGone) {
-      if (lastGone >= count) this.close(indexes, 0, lastGone + 1, count);
-      this.dropHead(count);
-    } else {
-      if (length - firstGone > count) this.close(indexes, firstGone, length, firstGone);
-      this.dropTail(count);
-    }
-  }
-
-  /** Moves the elements [start, end) to `target` and after it, without those at the indexes, which must ascend. */
-  private close(indexes: readonly number[], start: number, end: number, target: number): void {
-    let gone = 0;
-    let to = target;
-    this.copy(start, end).forEach((each, i) => {
-      if (start + i === indexes[gone]) gone++;
-      else this.set(to++, each);
-    });
   }
 
   /** Removes the first `count` elements. */
   dropHead(count: number): void {
-    if (count === 0) return;
-    this.dropAt(this.first, count);
-    this.startAt(this.first + count);
+    this.drop('head', count, DROPPED_ONE_BY_ONE);
   }
 
   /** Removes the last `count` elements. */
   dropTail(count: number): void {
-    this.dropAt(this.first + this.elements.count - count, count);
+    this.drop('tail', count, DROPPED_ONE_BY_ONE);
   }
 
-  private dropAt(position: number, count: number): void {
-    const { elements } = this;
-    if (count > DROPPED_ONE_BY_ONE && elements.base instanceof CellElements) {
-      const range = { tag: ELEMENT, lower: positionKey(position), upper: positionKey(position + count) };
-      elements.dropRange(range, count);
-    } else for (let i = 0; i < count; i++) elements.drop(ELEMENT, positionKey(position + i));
+  /** Replaces `count` elements at an end with these, which are in the order of the list. */
+  replaceEnd(end: End, count: number, values: readonly Uint8Array[]): void {
+    this.drop(end, count, values.length === 0 ? DROPPED_ONE_BY_ONE : Infinity);
+    for (const value of end === 'head' ? values.toReversed() : values) this.push(end, value);
   }
 
-  private startAt(position: number): void {
-    this.first = position;
-    this.elements.meta = positionKey(position);
+  private drop(end: End, count: number, mostOneByOne: number): void {
+    if (count === 0) return;
+    const { elements, layout, length } = this;
+    this.uncover(end);
+    const start = end === 'head' ? 0 : length - count;
+    const inner = this.keyAt(end === 'head' ? count - 1 : start);
+    if (count > mostOneByOne && this.isInCells) {
+      const { lower, upper } = this.range(start, start + count);
+      elements.dropRange({ tag: ELEMENT, lower, upper }, count);
+    } else if (layout.middle === 0 || start + count <= layout.head || start >= layout.head + layout.middle) {
+      for (let i = start; i < start + count; i++) elements.drop(ELEMENT, this.keyAt(i));
+    } else {
+      const keys: Uint8Array[] = [];
+      const whole = this.range(0, length, end === 'tail');
+      elements.each(ELEMENT, whole, (key) => keys.push(copyOf(key)) < count);
+      for (const key of keys) elements.drop(ELEMENT, key);
+    }
+    this.dropped(end, count, inner);
+  }
+
+  /** Updates the layout after elements have been removed at an end. `inner` is the key of the innermost one. */
+  private dropped(end: End, count: number, inner: Uint8Array): void {
+    const { layout } = this;
+    if (end === 'head') layout.dropHead(count, inner);
+    else if (layout.edits === 0) return;
+    else layout.keep(this.length, inner);
+    this.storeLayout();
+  }
+
+  /** Removes these elements, and leaves gaps. Requires: the feature `list-gaps`; the indexes ascend. */
+  removeInside(matches: readonly Match[]): void {
+    const { elements, length } = this;
+    let [first, end] = [0, matches.length];
+    // Those at the ends are dropped, so that the middle stays narrow.
+    while (first < end && matches[first]?.index === first) first++;
+    while (first < end && matches[end - 1]?.index === length - 1 - (matches.length - end)) end--;
+    const inside = matches.slice(first, end);
+    if (inside.length > 0) {
+      for (const { key } of inside) elements.drop(ELEMENT, key);
+      this.layout.edit((inside[0] as Match).index, (inside.at(-1) as Match).index + 1, -inside.length);
+      this.storeLayout();
+    }
+    this.dropTail(matches.length - end);
+    this.dropHead(first);
+  }
+
+  /** Replaces the elements from an index on. Requires: the feature `list-gaps`, and what `ListLayout.edit` requires. */
+  replaceInside(start: number, old: readonly Listed[], added: readonly Listed[]): void {
+    const { elements, layout } = this;
+    for (const { key } of old) elements.drop(ELEMENT, key);
+    for (const { key, value } of added) elements.add(ELEMENT, key, value);
+    layout.edit(start, start + old.length, added.length - old.length);
+    layout.hasFractions ||= added.some(({ key }) => !isWhole(key));
+    this.storeLayout();
+  }
+
+  private storeLayout(): void {
+    const { elements, layout } = this;
+    if (layout.edits > 0) layout.tidy(elements.count);
+    elements.meta = layout.encode();
   }
 }
 
 /** Adds the element at an index of a list that is being written. */
 export function addListed(cells: CellsAhead, index: number, value: Uint8Array): void {
   cells.add(ELEMENT, positionKey(MIDDLE + index), value);
-}
-
-function positionKey(position: number): Uint8Array {
-  const key = new Uint8Array(POSITION_BYTES);
-  writeStamp(key, 0, position);
-  return key;
 }
 
 /** The list of a live row. Throws `Miss`. */

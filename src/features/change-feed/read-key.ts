@@ -3,7 +3,14 @@
 import { readU32 } from '../../util/big-endian.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { Args } from '../../commands/args.ts';
-import { List, MIDDLE } from '../../commands/collections/list-row.ts';
+import {
+  FRACTIONAL_BYTES,
+  labelOf,
+  LABELS_PER_POSITION,
+  MIDDLE,
+  POSITION_BYTES,
+} from '../../commands/collections/list-keys.ts';
+import { List } from '../../commands/collections/list-row.ts';
 import { memberOf } from '../../commands/collections/member-key.ts';
 import { bareRowAt, rowAt, typeName } from '../../commands/key-row.ts';
 import { syntaxError } from '../../commands/options.ts';
@@ -14,7 +21,6 @@ import { Stream, wordsOfEntry } from '../../commands/streams/stream-row.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { MAX_STRING_BYTES } from './log/row-change.ts';
 import { hasElements, rowType } from '../../keyspace/rows/head.ts';
-import { readStamp } from '../../keyspace/rows/row-key.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { bytesOf, copyOf, latin1 } from '../../util/bytes.ts';
@@ -29,8 +35,8 @@ interface Shape {
   readonly length: number;
   /** The keys outside which there is no element. */
   readonly ends?: readonly [Uint8Array, Uint8Array];
-  /** The length of all keys, if they have the same. */
-  readonly keyBytes?: number;
+  /** The lengths that a key may have, unless it may have any. */
+  readonly keyBytes?: readonly number[];
   nameOf(key: Uint8Array): Uint8Array;
   wordsOf(value: Uint8Array | undefined, key: Uint8Array): readonly Uint8Array[];
 }
@@ -66,7 +72,7 @@ function valueOf(view: View, row: Row, wanted: Wanted): KeyValue {
 }
 
 function partOf(stored: Elements, shape: Shape, { part, type, keys }: Wanted): KeyValue {
-  if (keys.some((key) => key.length !== (shape.keyBytes ?? key.length))) throw syntaxError();
+  if (keys.some((key) => shape.keyBytes?.includes(key.length) === false)) throw syntaxError();
   const elements: KeyValue['elements'][number][] = [];
   const rest: Wanted[] = [];
   let bytes = 0;
@@ -106,22 +112,13 @@ function shapeOf(view: View, row: Row, elements: Elements): Shape | undefined {
   if (row.type === rowType.HASH || row.type === rowType.SET) return { length, nameOf: memberOf, wordsOf: asItIs };
   if (row.type === rowType.SORTED_SET)
     return { length, nameOf: memberOf, wordsOf: (value) => (value === undefined ? [] : [scoreBulk(scoreOf(value))]) };
-  if (row.type === rowType.LIST) {
-    const { ends } = new List(elements);
-    return {
-      length,
-      ends,
-      keyBytes: ends[0].length,
-      nameOf: (key) => bytesOf(String(readStamp(key, 0) - MIDDLE)),
-      wordsOf: asItIs,
-    };
-  }
+  if (row.type === rowType.LIST) return shapeOfList(new List(elements));
   if (row.type === rowType.STREAM) {
     const { start, lastId } = new Stream(elements);
     return {
       length,
       ends: [start, lastId],
-      keyBytes: ID_BYTES,
+      keyBytes: [ID_BYTES],
       nameOf: (key) => bytesOf(textOfId(key)),
       wordsOf: (value) => (value === undefined ? [] : wordsOfEntry(value)),
     };
@@ -129,11 +126,24 @@ function shapeOf(view: View, row: Row, elements: Elements): Shape | undefined {
   return row.isInPieces ? shapeOfPieces(view.pieces(row)) : undefined;
 }
 
+/** Names are integers, so they count fractions from the first one on. The log reports that moment as a replacement. */
+function shapeOfList(list: List): Shape {
+  const { length } = list;
+  const unit = list.layout.hasFractions ? 1n : LABELS_PER_POSITION;
+  return {
+    length,
+    ends: [list.keyAt(0), list.keyAt(length - 1)],
+    keyBytes: [POSITION_BYTES, FRACTIONAL_BYTES],
+    nameOf: (key) => bytesOf(String((labelOf(key) - BigInt(MIDDLE) * LABELS_PER_POSITION) / unit)),
+    wordsOf: asItIs,
+  };
+}
+
 function shapeOfPieces({ length, pieceBytes }: { length: number; pieceBytes: number }): Shape {
   const offsetOf = (key: Uint8Array): number => readU32(key, 0) * pieceBytes;
   return {
     length,
-    keyBytes: 4,
+    keyBytes: [4],
     nameOf: (key) => bytesOf(String(offsetOf(key))),
     wordsOf(value, key) {
       // A stored piece lacks its trailing zeros, which must overwrite what the consumer has.

@@ -13,7 +13,6 @@ import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
 import type { LoadedPieces } from './loaded-pieces.ts';
 import { RangeSizes } from './range-sizes.ts';
-import { readStamp } from '../rows/row-key.ts';
 import { type Timers, tickEnd } from '../../env/env.ts';
 import { CellTrail } from './cell-trail.ts';
 
@@ -79,7 +78,7 @@ export class CellNote {
     this.pieces?.changed(key, value);
     this.queue?.changed(key, value !== undefined);
     if (value === undefined && !stored) return;
-    this.blocks?.changed(readStamp(key, 0), value, stored);
+    this.blocks?.changed(key, value, stored);
     if (value === undefined || !stored) this.bag?.changed(key, value !== undefined);
   }
 }

@@ -38,10 +38,14 @@ export function startAt(
   return ranks === undefined ? { range: { reverse }, skip } : ranks.startAt(place, reverse);
 }
 
-/** Returns undefined if a scan is just as good. Throws `Miss` while the ranks are being computed. */
-function ranksOf(elements: Elements, tag: number, total: number): Ranks | undefined {
-  const { base, staged } = elements;
+/**
+ * Returns undefined if a scan is just as good, or if the view has dropped a range, whose keys are not known. Throws `Miss`
+ * while the ranks are being computed.
+ */
+export function ranksOf(elements: Elements, tag: number, total: number): Ranks | undefined {
+  const { base, staged, dropped } = elements;
   if (!(base instanceof CellElements) || total <= WALKED_ELEMENTS) return undefined;
+  if (dropped.some((range) => range.tag === tag)) return undefined;
   const shifts = staged.filter((each) => each.tag === tag).map((each) => ({ key: each.key, by: shiftOf(each) }));
   return shiftedRanks(shifts, total, (stored) => base.ranks(tag, stored));
 }

@@ -7,8 +7,10 @@
  */
 
 import { copyOf } from '../../util/bytes.ts';
+import { readStamp } from '../rows/row-key.ts';
 
 const BLOCK_POSITIONS = 128;
+const POSITION_BYTES = 8;
 
 /** Memory of a value besides its bytes: a typed array each. */
 const VALUE_OVERHEAD = 150;
@@ -44,7 +46,10 @@ export class ListBlocks {
   /**
    * Applies a committed change. An undefined `value` is a deletion. `stored` says whether the element existed before.
    */
-  changed(position: number, value: Uint8Array | undefined, stored: boolean): void {
+  changed(key: Uint8Array, value: Uint8Array | undefined, stored: boolean): void {
+    // A longer key is between two positions, and no block has its element.
+    if (key.length > POSITION_BYTES) return;
+    const position = readStamp(key, 0);
     const number = blockOf(position);
     const block = this.blocks.get(number);
     if (block === undefined) return;

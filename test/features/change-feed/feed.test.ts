@@ -9,6 +9,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createClient } from 'redis';
 import { type KeyWrite, withKvorum } from '../../../src/client/index.ts';
+import { ListSession, type Words } from '../../commands/list-sessions.ts';
+import { SeededRandom } from '../../crash/seeded-random.ts';
 import { startCluster } from '../../support/cluster-process.ts';
 import { long } from '../../support/long-tests.ts';
 import { kvorum, succeeds } from '../../support/run-tool.ts';
@@ -16,6 +18,7 @@ import { scratch } from '../../support/scratch.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { eventually, until } from '../../support/until.ts';
 import { connect, consumer, mirrorRandomWrites, serve, summary } from './consumers.ts';
+import { contentsOf, differences, Mirror } from './mirror.ts';
 
 void test('the change feed of one node', async (outer) => {
   const server = await serve(outer);
@@ -85,6 +88,30 @@ void test('the change feed of one node', async (outer) => {
       (await read()).map(({ length, elements }) => [length, elements]),
       [[2 ** 21 + 2, [[`${2 ** 21}`, 'a\0']]]],
     );
+  });
+
+  await outer.test('a consumer mirrors a list with gaps and fractions', async () => {
+    await client.flushall();
+    const read = (await consumer(client)) as () => Promise<KeyWrite<string>[]>;
+    const mirror = new Mirror();
+    const after = async (...commands: readonly Words[]): Promise<KeyWrite<string>[]> => {
+      await client.pipeline(commands.map(([name, ...words]) => ['call', name, ...words])).exec();
+      const changes = await read();
+      for (const change of changes) mirror.apply(change);
+      const stored = await contentsOf((_database, [name = '', ...words]) => client.call(name, words), [0]);
+      assert.deepEqual(differences(mirror.contents, stored), []);
+      return changes;
+    };
+    const elementsAfter = async (...words: Words): Promise<unknown> =>
+      (await after(words)).map((each) => each.elements);
+    const numbers = Array.from({ length: 1_500 }, (_, i) => `n${i}`);
+    await after(['RPUSH', 'list', ...numbers]);
+    assert.deepEqual(await elementsAfter('LREM', 'list', '1', 'n700'), [[['700', null]]]);
+    assert.equal((await after(['LINSERT', 'list', 'AFTER', 'n300', 'x']))[0]?.replace, true);
+    assert.deepEqual(await elementsAfter('LINSERT', 'list', 'AFTER', 'n400', 'y'), [[[`${400.5 * 65_536}`, 'y']]]);
+    await after(['LTRIM', 'list', '600', '-1'], ['LPUSH', 'list', ...numbers]);
+    const session = new ListSession(new SeededRandom(1), 1_500);
+    for (let i = 0; i < 60; i++) await after(...session.next('list', await client.lrange('list', 0, -1)));
   });
 
   await outer.test('a read waits for a change, also with node-redis and RESP3', async (t) => {

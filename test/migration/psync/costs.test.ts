@@ -20,6 +20,7 @@ for (const nodes of [1, 5]) {
       `SADD set ${many(5_000, (i) => `member${i}`)}`,
       `ZADD zset ${many(5_000, (i) => `${i} member${i}`)}`,
       `RPUSH list ${many(5_000, (i) => `item${i}`)}`,
+      'LINSERT list AFTER item135 first',
       `SETRANGE string 2000000 ${many(5_000, String).replaceAll(' ', '')}`,
       ...many(2_000, (i) => `${i}-1`)
         .split(' ')
@@ -34,6 +35,8 @@ for (const nodes of [1, 5]) {
       'SADD set new; SREM set member1',
       'ZINCRBY zset 0.1 member7; ZPOPMIN zset',
       'LPOP list 2; RPUSH list last; LSET list 2500 middle; LPUSH list a b c; RPOP list',
+      'LREM list 1 item120; LINSERT list AFTER item40 new',
+      'LPOP list 60; LPUSH list d; LSET list 20 inside; RPUSH list e',
       'SETRANGE string 77 text; SETBIT string 17000000 0',
       'XADD stream MAXLEN 1990 * field new; XDEL stream 1500-1; XACK stream workers 500-1',
       'XREADGROUP GROUP workers bob COUNT 2 STREAMS stream >; XCLAIM stream workers eve 0 600-1',

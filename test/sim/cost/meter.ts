@@ -32,6 +32,15 @@ export function workSince(before: Work): Work {
   return combine(workSoFar(), before, (now, then) => now - then);
 }
 
+let largestBatch = 0;
+
+/** Returns the most records that one write has had since the last call. */
+export function takeLargestBatch(): number {
+  const records = largestBatch;
+  largestBatch = 0;
+  return records;
+}
+
 /** Applies a function to each pair of counts with the same name. */
 export function combine<Name extends string>(
   a: Readonly<Record<Name, number>>,
@@ -95,6 +104,7 @@ Engine.prototype.write = function (batch, frees) {
   assert(batch instanceof WriteBatch, 'the batch comes from the engine');
   totals.rowsWritten += headsIn(batch);
   totals.recordsWritten += batch.count;
+  largestBatch = Math.max(largestBatch, batch.count);
   totals.bytesWritten += batch.byteLength;
   return write.call(this, batch, frees);
 };

@@ -1,7 +1,8 @@
 /** Finds out from a row's old and new head what a write changes for clients. */
 
 import type { Bytes } from '../../../util/bytes.ts';
-import { readMetaStamp } from '../../../keyspace/cells/element-pack.ts';
+import { ListLayout } from '../../../commands/collections/list-layout.ts';
+import { readCollectionHead, readMetaStamp } from '../../../keyspace/cells/element-pack.ts';
 import { ELEMENT } from '../../../keyspace/cells/elements.ts';
 import { type Head, headFlag, isAbsentType, rowType } from '../../../keyspace/rows/head.ts';
 import type { WrittenRow } from '../../../keyspace/rows/row-writer.ts';
@@ -34,8 +35,12 @@ export function changedElements(
   )
     return undefined;
   if (changes.length === 0) return NO_ELEMENTS;
-  // These two drop ranges only at their ends, which every change reports.
-  const hasEnds = after.type === rowType.LIST || after.type === rowType.STREAM;
+  const list = after.type === rowType.LIST ? layoutOf(before) : undefined;
+  // The first fraction changes the names of all elements (../read-key.ts).
+  if (list?.hasFractions === false && layoutOf(after).hasFractions) return undefined;
+  // These two drop ranges only at their ends, which every change reports. But later pushes overwrite only whole positions,
+  // so a dropped fraction could remain between the ends.
+  const hasEnds = list === undefined ? after.type === rowType.STREAM : !list.hasFractions || list.middle === 0;
   const keys: Bytes[] = [];
   let bytes = 0;
   for (const { staged, dropped } of changes) {
@@ -67,6 +72,10 @@ export function kindOfChange(
   const mayLackFields =
     after.type === rowType.HASH && (before.generation !== after.generation || lengthOf(before) !== lengthOf(after));
   return mayBeSame && !mayLackFields ? undefined : entryKind.WHOLE;
+}
+
+function layoutOf({ bytes, valueStart, valueEnd }: Head): ListLayout {
+  return new ListLayout(readCollectionHead(bytes as Bytes, valueStart, valueEnd).meta);
 }
 
 function isDue({ expiresAtMs }: Head, nowMs: number): boolean {
