@@ -30,7 +30,8 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
     'routing/pipeline/pipeline-order.ts alone',
   ],
   'the state of a request or a round': [
-    'keyspace/rows/database-view.ts onRow',
+    'keyspace/rows/row-uses.ts onRow',
+    'routing/pipeline/chain-message.ts run',
     'keyspace/state/given-rows.ts cells',
     'keyspace/state/given-rows.ts guess',
     'repl/coordinator/learner-reply.ts answer',

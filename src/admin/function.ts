@@ -144,7 +144,7 @@ function call(view: View, args: Args, context: ServerContext, isReadOnly: boolea
   const { functions, scripts } = context.server;
   const resumed = scripts.runner.resume(view);
   if (resumed !== undefined) return resumed;
-  const trace = scripts.runner.trace(view, args, context);
+  scripts.runner.begin(view, args, context);
   if (!view.isGiven) functions.followView(view);
   const called = functions.find(args.text(1));
   if (called === undefined) throw new CommandError('ERR Function not found');
@@ -158,7 +158,7 @@ function call(view: View, args: Args, context: ServerContext, isReadOnly: boolea
   const firstArgument = 3 + Number(count);
   const keys = luaTexts(args, 3, firstArgument);
   const words = luaTexts(args, firstArgument, args.count);
-  return scripts.runner.run(called, { view, context, isReadOnly: !isWriting, flags: called.flags, trace }, keys, words);
+  return scripts.runner.run(called, { view, context, isReadOnly: !isWriting, flags: called.flags }, keys, words);
 }
 
 function load(view: View, args: Args, { server }: ServerContext): Reply {

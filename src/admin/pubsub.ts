@@ -59,7 +59,9 @@ function unsubscribeFrom(kind: TopicKind, word: string): ServerCommand['run'] {
 }
 
 function publishTo(kind: TopicKind): NonNullable<ServerCommand['run']> {
-  return (_view: View, args: Args, { client, server: { pubsub, config } }: ServerContext): Reply => {
+  return (_view: View, args: Args, { client, server: { pubsub, config, collector } }: ServerContext): Reply => {
+    if (client.execBegun?.holdsMessages === true)
+      return pubsub.publishWith(collector.current, kind, args.at(1), args.at(2));
     const here = pubsub.publish(kind, args.at(1), args.at(2));
     return isEmulatedFor(client, config) ? here + (pubsub.routes?.reach(kind, args.at(1)) ?? 0) : here;
   };

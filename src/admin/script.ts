@@ -167,14 +167,14 @@ function evaluate(view: View, args: Args, context: ServerContext, isBySha: boole
   const { scripts } = context.server;
   const resumed = scripts.runner.resume(view);
   if (resumed !== undefined) return resumed;
-  const trace = scripts.runner.trace(view, args, context);
+  scripts.runner.begin(view, args, context);
   const keyCount = keyCountOf(args);
   const script = isBySha ? findByDigest(scripts, luaWord(args, 1)) : scripts.loadWord(args, 1);
   if (script === undefined) throw new CommandError('NOSCRIPT No matching script. Please use EVAL.');
   const keys = luaTexts(args, 3, 3 + keyCount);
   const argv = luaTexts(args, 3 + keyCount, args.count);
   const { flags = [] } = script;
-  const call = { view, context, isReadOnly: isReadOnly || flags.includes('no-writes'), flags, trace };
+  const call = { view, context, isReadOnly: isReadOnly || flags.includes('no-writes'), flags };
   return scripts.runner.run(script, call, keys, argv);
 }
 

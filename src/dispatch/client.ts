@@ -15,6 +15,7 @@ import type { Subscriptions } from './pubsub/pubsub-topics.ts';
 import type { Tracking } from './pubsub/tracking.ts';
 import type { NestedWork } from './nested-work.ts';
 import type { WholeAnswer } from './scripts/script-wholes.ts';
+import { Run } from './effects/run.ts';
 
 /** What a handler may use besides its view and arguments: that of `Context`, and the client. */
 export interface ClientContext extends Context {
@@ -30,6 +31,28 @@ export interface QueuedCommand {
   readonly args: Args;
   /** Set if the permission for it was revoked before EXEC. The command then does not run, and this is its reply. */
   readonly denied?: ErrorReply;
+}
+
+/** The run of a command in an EXEC. */
+export class QueuedRun extends Run {
+  readonly queued: QueuedCommand;
+  /** Takes the place of `reply` if the handler has returned a promise. */
+  promised: Promise<Reply> | undefined = undefined;
+
+  constructor(queued: QueuedCommand) {
+    super();
+    this.queued = queued;
+  }
+}
+
+/** What an EXEC on a standalone node needs to start over after it has waited for the disk. */
+interface BegunExec {
+  /** The client's database before it. */
+  readonly before: number;
+  /** The runs of the queued commands that touch no row, by position. */
+  readonly kept: Map<number, QueuedRun>;
+  /** Whether PUBLISH waits for the commit. It cannot if the EXEC also changes the client's subscriptions. */
+  readonly holdsMessages: boolean;
 }
 
 export interface WatchedKey {
@@ -68,13 +91,9 @@ export class Client {
   queue: QueuedCommand[] | undefined = undefined;
   /** A command was refused while queueing: EXEC answers EXECABORT. */
   queueFailed = false;
-  /**
-   * What EXEC needs to start over after it has waited for the disk: the client's database before it, and the replies of
-   * the queued commands that touch no row, by position.
-   */
-  execBegun: { readonly before: number; readonly kept: Map<number, Reply | Promise<Reply>> } | undefined = undefined;
-  /** An EXEC in which a script pauses: the replies so far, and the client's database. */
-  execRested: { readonly database: number; readonly replies: (Reply | Promise<Reply>)[] } | undefined = undefined;
+  execBegun: BegunExec | undefined = undefined;
+  /** An EXEC in which a script pauses: the runs so far, of which the last is the script's, and the client's database. */
+  execRested: { readonly database: number; readonly runs: QueuedRun[] } | undefined = undefined;
   /** What the commands inside its present script or EXEC have computed in slices, on a standalone node. */
   nestedWork: NestedWork | undefined = undefined;
   watched: WatchedKey[] = [];

@@ -12,7 +12,6 @@
  */
 
 import { INDEXED_DATABASE } from '../keyspace/rows/row-key.ts';
-import { pushAll } from '../util/arrays.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
@@ -25,11 +24,13 @@ import { PausedView, ScriptInTheWay } from '../keyspace/rows/paused-view.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { Args } from '../commands/args.ts';
 import { isNothing, BLOCKED_HOST, hasLeft } from './blocking/blocked-clients.ts';
-import type { AnyCommand, Client, ClientContext, QueuedCommand } from './client.ts';
+import { type AnyCommand, type Client, type ClientContext, QueuedRun } from './client.ts';
+import { countLookups } from './effects/collector.ts';
+import { Run } from './effects/run.ts';
 import { type ClusterDeps, ROUTER, type Router, type SolePath } from './cluster/router.ts';
 import { errorReplyOf } from './error-reply.ts';
-import { asFault, checkArguments, checkReply, guarded } from './handler-faults.ts';
-import { countHits, endExpired } from './hits.ts';
+import { asFault, checkArguments, checkReply, guarded, HandlerFault } from './handler-faults.ts';
+import { endExpired } from './expired-reads.ts';
 import { NestedWork } from './nested-work.ts';
 import { standInFor } from './no-connection.ts';
 import { Resting } from './scripts/lua-host.ts';
@@ -38,7 +39,7 @@ import { localOnly, OVERLOADED } from '../commands/errors-cluster.ts';
 import { AFTER_PENDING, type AfterPending, PendingReply, whenSettled } from './pending-reply.ts';
 import { Refusals, unknownCommand } from './refusals.ts';
 import { ErrorReply, NULL_ARRAY, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
-import { inOneGo, overTicks } from '../commands/sliced.ts';
+import { overTicks } from '../commands/sliced.ts';
 import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
 import { CommandTable } from '../commands/table.ts';
@@ -75,6 +76,8 @@ export class Dispatcher {
   private readonly pace: WritePace;
   /** The view of commands that answer within one tick; they never overlap, so one is enough. */
   private view: View;
+  /** Likewise their run, so that a command allocates none. */
+  private run = new Run();
   private sequence = 0;
   /** The client whose command ran last. */
   private running: Client | undefined = undefined;
@@ -87,12 +90,6 @@ export class Dispatcher {
   private lastWallMs = 0;
   /** When `lastWallMs` was read, on the monotonic clock. */
   private wallAtUs = -Infinity;
-  /** What the present EXEC has run so far. */
-  private readonly queuedRuns: {
-    readonly queued: QueuedCommand;
-    readonly tookUs: number;
-    readonly reply: Reply | Promise<Reply>;
-  }[] = [];
 
   /** A second try would probably find its sources changed again, since nothing holds them. */
   private readonly nestedWork: LongWork = {
@@ -113,8 +110,7 @@ export class Dispatcher {
     this.pace = new WritePace(this.store, server.env.timers, () => server.cluster?.isLogStuck === true);
     this.view = server.keyspace.newView();
     server.busy.view = this.view;
-    const runQueued = (view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> =>
-      this.runQueued(view, queued, context);
+    const runQueued = (view: View, run: QueuedRun, context: ClientContext): void => this.runQueued(view, run, context);
     this.table = new CommandTable([...rows, ...transactionCommands(server, runQueued)]);
     this.refusals = new Refusals(server, this.table);
     server.hooks.provide(LOCAL_RUNNER, {
@@ -132,10 +128,6 @@ export class Dispatcher {
       },
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),
-      committed: (view, by) => {
-        this.running = by;
-        this.committed(view);
-      },
     });
   }
 
@@ -151,12 +143,11 @@ export class Dispatcher {
       table,
       admit: (client, args, run) => this.admitInner(client, args, run),
       runLocally: (queued, context) => {
-        const reply = this.runQueued(this.view, queued, context);
-        // The caller reports the command to the observer.
-        this.queuedRuns.length = 0;
-        return reply;
+        const run = new QueuedRun(queued);
+        this.runQueued(this.view, run, context);
+        return run;
       },
-      orError: (promised) => this.orError(promised),
+      orError: (promised) => promised.catch((thrown: unknown) => new Run(errorReplyOf(thrown, server.env.log))),
     };
   }
 
@@ -305,7 +296,6 @@ export class Dispatcher {
         if (!hasWaited) return this.runLater(client, command, args.copy(), loaded);
       } else if (own !== undefined) return own;
       this.endedUs = 0;
-      if (client.tracking !== undefined) this.server.tracking.noteShared(client, command, args);
       const reply = this.startShared(cluster, client, command, args);
       if (reply !== undefined) return reply;
     } else if (client.cluster.count > 0 && command.inPipeline === 'in-turn' && cluster !== undefined) {
@@ -347,62 +337,61 @@ export class Dispatcher {
    * it has no effect, and the result is the `Miss` or undefined. Its usual route then finds the same error, if any.
    */
   private runAsSoleReplica(sole: SolePath, client: Client, command: AnyCommand, args: Args): Reply | Miss | undefined {
-    const { server, view } = this;
+    const { server, view, run } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
-    this.begin(view, command, client, this.wallMs(startUs));
+    this.begin(run, view, command, client, this.wallMs(startUs));
     view.maySpanTicks = view.mayStream = false;
     view.longWork = undefined;
     let reply: Reply;
     let written = 0;
     try {
       if (command.isLong?.(view, args) === true) return undefined;
-      this.forgetRun();
-      reply = this.runHandler(view, command, args, client.context) as Reply;
+      reply = this.runHandler(run, view, command, args, client.context) as Reply;
       if (!sole.mayCommit(view)) return undefined;
     } catch (thrown) {
       return thrown instanceof Miss ? thrown : undefined;
     }
     view.showsBytes = mayShowRows(command, reply);
     try {
-      if (command.access === 'read') countHits(server.stats, view);
-      else written = this.keyspace.commit(view);
+      if (command.access !== 'read') written = this.keyspace.commit(view);
     } catch (thrown) {
       if (isStorageError(thrown)) return undefined;
       throw thrown;
     }
     sole.committed(client, view, written > 0);
     this.sequence = Math.max(view.sequenceSeen, written);
+    this.publish(client, command, args, run);
     this.endedUs = server.observer.after(client, command, args, startUs, reply);
     return reply;
   }
 
   private runNow(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> {
-    const { server, view } = this;
-    const context: ClientContext = client.context;
+    const { server, view, run } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
-    this.begin(view, command, client, this.wallMs(startUs));
+    this.begin(run, view, command, client, this.wallMs(startUs));
     let reply: Reply | Promise<Reply>;
     try {
-      this.forgetRun();
-      reply = this.runHandler(view, command, args, context);
+      reply = this.runHandler(run, view, command, args, client.context);
       view.showsBytes = mayShowRows(command, reply);
       this.commit(view, client, command);
       const parked = this.park(view, client, command, args, reply);
+      this.publish(client, command, args, run);
       if (parked !== undefined) return parked;
-      this.observeQueued(client);
     } catch (thrown) {
       view.closeStreams();
       if (thrown instanceof Miss || thrown instanceof Resting || thrown instanceof LongChange) {
         return this.runAgain(client, command, args.copy(), thrown, startUs);
       }
-      reply = this.failed(client, command, thrown);
+      reply = this.runFailed(client, command, args, run, thrown);
     }
     if (reply instanceof Promise) return this.finishLater(client, command, args.copy(), reply, startUs);
     this.endedUs = server.observer.after(client, command, args, startUs, reply);
     return reply;
   }
 
-  private begin(view: View, command: AnyCommand, client: Client, wallMs: number): void {
+  /** Starts a run, which drops whatever an earlier one has staged and collected. */
+  private begin(run: Run, view: View, command: AnyCommand, client: Client, wallMs: number): void {
+    run.clear();
     // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
     view.maySpanTicks = command.spansTicks === true;
@@ -425,24 +414,35 @@ export class Dispatcher {
   private commit(view: View, client: Client, command: AnyCommand): void {
     this.sequence = view.sequenceSeen;
     if (command.access === 'read') {
-      if (countHits(this.server.stats, view) && this.cluster?.isAlone !== false) endExpired(this.server, view);
-      this.server.notify.committed();
+      if (this.cluster?.isAlone !== false) endExpired(this.server, view);
       return;
     }
     if (this.cluster?.isAlone === false && changesRows(view)) throw new CommandError(localOnly(command.name));
     const written = this.keyspace.commit(view);
     if (command.runs === 'queue') forgetTransaction(client);
     if (written > this.sequence) this.sequence = written;
-    if (written > 0) this.committed(view);
-    else this.server.notify.committed();
+    if (written === 0 || (view.flushes.size === 0 && view.databases === undefined)) return;
+    this.server.tracking.flushed(client);
+    this.server.blocked.databasesChanged(view);
   }
 
-  /** Notifies waiters and subscribers of a commit, in the same tick. */
-  private committed(view: View): void {
-    const { blocked, notify, tracking } = this.server;
-    notify.committed();
-    if (tracking.isActive) tracking.committed(view, this.running);
-    if (blocked.count > 0) blocked.committed(view);
+  /** Requires: it is the tick of the commit, so no change can have been missed, and waiters are served at once. */
+  private publish(client: Client, command: AnyCommand, args: Args, run: Run): void {
+    for (const part of run.parts) if (part instanceof QueuedRun) this.publishQueued(client, part);
+    void this.server.publisher.publish(client, command, args, run, Infinity);
+  }
+
+  private publishQueued(client: Client, run: QueuedRun): void {
+    const { env, observer, publisher } = this.server;
+    const { queued, promised, workUs } = run;
+    const { command, args } = queued;
+    const startUs = env.clock.monotonicUs() - workUs;
+    if (promised === undefined) {
+      publisher.finishQueued(client, queued, run, startUs);
+      return;
+    }
+    void publisher.publish(client, command, args, run, Infinity, true);
+    void promised.then((reply) => observer.after(client, command, args, startUs, reply, workUs));
   }
 
   /**
@@ -514,12 +514,12 @@ export class Dispatcher {
         const view = isLong ? this.keyspace.newView() : this.view;
         view.long = long;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
-        this.begin(view, command, client, env.clock.wallMs());
+        const { run } = this;
+        this.begin(run, view, command, client, env.clock.wallMs());
         let load: Promise<void> | undefined;
         try {
-          this.forgetRun();
           const sinceUs = env.clock.monotonicUs();
-          return { ...this.runOnce(client, command, args, view), sinceUs };
+          return { ...this.runOnce(client, command, args, view, run), sinceUs };
         } catch (thrown) {
           view.closeStreams();
           if (thrown instanceof Resting) return await this.untilScriptEnds(client, command, args, thrown, startUs);
@@ -540,7 +540,7 @@ export class Dispatcher {
               long = undefined;
             }
             load = this.awaitMiss(client, thrown, thrown.load());
-          } else throw thrown;
+          } else return { reply: this.runFailed(client, command, args, run, thrown), sequence: 0 };
         }
         await load;
       }
@@ -556,13 +556,13 @@ export class Dispatcher {
   }
 
   /** Throws `Miss`, `Resting`. */
-  private runOnce(client: Client, command: AnyCommand, args: Args, view: View): Done {
+  private runOnce(client: Client, command: AnyCommand, args: Args, view: View, run: Run): Done {
     activity.begin(this.server.stats.commands.of(command).cause);
-    const reply = this.runHandler(view, command, args, client.context);
+    const reply = this.runHandler(run, view, command, args, client.context);
     this.commit(view, client, command);
     const parked = this.park(view, client, command, args, reply);
+    this.publish(client, command, args, run);
     if (parked !== undefined) return { reply: null, sequence: 0, parked };
-    this.observeQueued(client);
     // The reply of a long change is in memory of its own, and may be long.
     const isOwned = reply instanceof Promise || view.long !== undefined;
     return { reply: isOwned ? reply : ownBytes(reply), sequence: this.sequence };
@@ -579,8 +579,9 @@ export class Dispatcher {
     cause: Resting,
     startUs: number,
   ): Promise<Done> {
-    const { server, view, keyspace } = this;
-    const { busy, env, notify } = server;
+    const { server, view, run, keyspace } = this;
+    const { busy, env } = server;
+    this.run = new Run();
     server.busy.view = this.view = keyspace.newView();
     const letGo = this.store.keepFound();
     const paused = new PausedView(view, () => busy.whenWoken());
@@ -596,24 +597,19 @@ export class Dispatcher {
           env.log.warn('a script has been running for longer than busy-reply-threshold', { script: cause.run.name });
           busy.wake();
         }
-        const notes = notify.take();
-        const runs = this.queuedRuns.splice(0);
         keyspace.paused = paused;
         await ((isAnew ? undefined : resting.awaited?.()) ?? tickEnd(env.timers));
         // This tick may have read nothing since the slice, and sends its replies only at its end.
         await tickEnd(env.timers);
         keyspace.paused = undefined;
-        // What others have left of runs that they had to abandon.
-        this.forgetRun();
         busy.checkGoOn();
         let load: Promise<void>;
         try {
-          if (isAnew) view.begin(client.database, env.clock.wallMs());
-          else {
-            notify.restore(notes);
-            pushAll(this.queuedRuns, runs);
+          if (isAnew) {
+            run.clear();
+            view.begin(client.database, env.clock.wallMs());
           }
-          return this.runOnce(client, command, args, view);
+          return this.runOnce(client, command, args, view, run);
         } catch (thrown) {
           if (thrown instanceof Resting) {
             if (isAnew && resting.isKilled) thrown.isKilled = true;
@@ -621,7 +617,8 @@ export class Dispatcher {
             isAnew = false;
             continue;
           }
-          if (!(thrown instanceof Miss)) throw thrown;
+          if (!(thrown instanceof Miss))
+            return { reply: this.runFailed(client, command, args, run, thrown), sequence: 0 };
           isAnew = true;
           load = thrown.load();
         }
@@ -636,34 +633,32 @@ export class Dispatcher {
     }
   }
 
-  /** A command starts from the beginning: forgets what an earlier run of it has noted. */
-  private forgetRun(): void {
-    if (this.queuedRuns.length > 0) this.queuedRuns.length = 0;
-    this.server.notify.clear();
-  }
-
-  private runHandler(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
-    const { notify, tracking } = this.server;
+  private runHandler(
+    run: Run,
+    view: View,
+    command: AnyCommand,
+    args: Args,
+    context: ClientContext,
+  ): Reply | Promise<Reply> {
+    const { collector, tracking, blocked } = this.server;
     const { client } = context;
     this.running = client;
     if (command.blocks !== undefined && hasLeft(client, command, args)) return NULL_ARRAY;
     view.expiryMs = this.server.following.expiryMs(client, command, view.nowMs);
-    if (client.tracking !== undefined) tracking.note(client, command, args);
     budget.begin();
     budget.isOn = true;
     try {
       checkArguments(args);
       const isSliced = command.run === undefined || command.isLong?.(view, args) === true;
-      const reply = isSliced ? this.runSliced(view, command, args, context) : command.run(view, args, context);
-      if (!isSliced && notify.isActive) notify.collect(view, command, args);
+      if (isSliced) countLookups(run, view, command);
+      const reply = isSliced
+        ? this.runSliced(view, command, args, context)
+        : collector.run(run, view, command, args, context, tracking.isActive || blocked.count > 0 ? 'all' : 'none');
       if (reply instanceof Promise) return guarded(reply, command.name, this.server.env.log);
       if (command.runs !== 'queue') checkReply(reply);
       return reply;
     } catch (thrown) {
-      const fault = asFault(thrown, command.name, this.server.env.log);
-      // Events of the abandoned changes must not be published.
-      if (fault !== thrown) notify.clear();
-      throw fault;
+      throw asFault(thrown, command.name, this.server.env.log);
     } finally {
       budget.isOn = false;
     }
@@ -733,9 +728,15 @@ export class Dispatcher {
   /** Like `errorReplyOf`. An EXEC that fails has ended its transaction all the same. */
   private failed(client: Client, command: AnyCommand, thrown: unknown): ErrorReply {
     if (command.runs === 'queue') forgetTransaction(client);
-    const reply = errorReplyOf(thrown, this.server.env.log);
-    // A script that has failed may have sent messages.
-    this.server.notify.committed();
+    return errorReplyOf(thrown, this.server.env.log);
+  }
+
+  /** Like `failed`, if the handler or its commit has thrown. */
+  private runFailed(client: Client, command: AnyCommand, args: Args, run: Run, thrown: unknown): ErrorReply {
+    const reply = this.failed(client, command, thrown);
+    if (thrown instanceof HandlerFault) run.clear();
+    else run.dropChanges();
+    this.publish(client, command, args, run);
     return reply;
   }
 
@@ -744,45 +745,27 @@ export class Dispatcher {
     return promised.catch((thrown: unknown) => errorReplyOf(thrown, this.server.env.log));
   }
 
-  private runQueued(view: View, queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply> {
-    const { command, args, denied } = queued;
-    if (denied !== undefined) return denied;
-    const { clock, log } = this.server.env;
-    const { notify } = this.server;
-    const startUs = clock.monotonicUs();
-    const before = notify.isActive ? notify.mark(view) : undefined;
-    const { client } = context;
-    if (client.tracking !== undefined) this.server.tracking.note(client, command, args);
+  private runQueued(view: View, run: QueuedRun, context: ClientContext): void {
+    const { command, args, denied } = run.queued;
+    if (denied !== undefined) {
+      run.reply = denied;
+      return;
+    }
+    const { env, collector } = this.server;
+    const startUs = env.clock.monotonicUs();
     let reply: Reply | Promise<Reply>;
     try {
       checkArguments(args);
-      if (command.run !== undefined) reply = command.run(view, args, context);
-      else reply = inOneGo((command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
+      // A client may begin to wait for a key, or to track it, while a later script of this EXEC pauses.
+      reply = collector.run(run, view, command, args, context, 'all');
     } catch (thrown) {
       if (thrown instanceof Miss || thrown instanceof Resting) throw thrown;
       // A command on rows may be half staged, so its unexpected exception abandons the whole EXEC.
-      reply = errorReplyOf(command.access === 'none' ? asFault(thrown, command.name, log) : thrown, log);
+      reply = errorReplyOf(command.access === 'none' ? asFault(thrown, command.name, env.log) : thrown, env.log);
     }
-    if (before !== undefined) notify.collect(view, command, args, before);
-    if (reply instanceof Promise) reply = this.orError(guarded(reply, command.name, log));
-    this.queuedRuns.push({ queued, tookUs: clock.monotonicUs() - startUs, reply });
-    return reply;
-  }
-
-  /** Reports the commands of an EXEC to the observer when it is done, since it may have run more than once. */
-  private observeQueued(client: Client): void {
-    const runs = this.queuedRuns;
-    if (runs.length === 0) return;
-    const { observer } = this.server;
-    const nowUs = this.server.env.clock.monotonicUs();
-    for (const { queued, tookUs, reply } of runs) {
-      const { command, args } = queued;
-      const startUs = nowUs - tookUs;
-      if (reply instanceof Promise)
-        void reply.then((late) => observer.after(client, command, args, startUs, late, tookUs));
-      else observer.after(client, command, args, startUs, reply);
-    }
-    runs.length = 0;
+    if (reply instanceof Promise) run.promised = this.orError(guarded(reply, command.name, env.log));
+    else run.reply = reply;
+    run.workUs = env.clock.monotonicUs() - startUs;
   }
 }
 

@@ -30,7 +30,8 @@ import { RenamedCommands } from './renamed-commands.ts';
 import { Saves } from './saves.ts';
 import { ScanTokens } from '../commands/keys/scan-tokens.ts';
 import { ScriptCache } from './scripts/script-cache.ts';
-import type { ScriptTrace } from './scripts/script-trace.ts';
+import { Collector } from './effects/collector.ts';
+import { Publisher } from './effects/publisher.ts';
 import { ServerObserver } from './observe/server-observer.ts';
 import { LongTicks } from './observe/long-ticks.ts';
 import { RequestWaits } from './observe/request-waits.ts';
@@ -70,9 +71,11 @@ export class Server extends NodeServices {
   readonly monitors: MonitorFeed = new MonitorFeed(this);
   readonly pubsub = new PubSubFeed(this.hooks);
   /** Keyspace notifications. */
-  readonly notify: NotifyFeed;
+  readonly notify = new NotifyFeed(this.pubsub, this.monitors);
+  readonly collector = new Collector(this.notify);
+  readonly publisher: Publisher = new Publisher(this);
   /** Client-side caches. */
-  readonly tracking = new TrackingFeed(this.hooks, this.clients, (client, key) => mayTrack(this.config, client, key));
+  readonly tracking: TrackingFeed;
   /** Clients whose commands wait for rows. */
   readonly blocked: BlockedClients;
   /** The long-running script that blocks others, and its end. */
@@ -162,8 +165,9 @@ export class Server extends NodeServices {
     this.settings = { databases: this.config.get('databases'), maxBulkBytes: this.config.get('proto-max-bulk-len') };
     this.observer = new ServerObserver(this);
     this.blocked = new BlockedClients(this);
-    const traced = (trace: ScriptTrace): void => this.observer.traced(trace);
-    this.notify = new NotifyFeed({ pubsub: this.pubsub, traced });
+    this.tracking = new TrackingFeed(this.hooks, env.clock, this.clients, (client, key) =>
+      mayTrack(this.config, client, key),
+    );
     announceExpiries(this);
     this.keyspace.features.onStored.listen((feature) => {
       env.log.info('switched on a feature; earlier releases can no longer open this data', {

@@ -10,7 +10,14 @@ import type { View } from '../keyspace/rows/view.ts';
 import { OutOfMemory } from '../util/budget.ts';
 import { isRowChanged } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
-import type { AnyCommand, Client, ClientContext, QueuedCommand, WatchedKey } from './client.ts';
+import {
+  type AnyCommand,
+  type Client,
+  type ClientContext,
+  type QueuedCommand,
+  QueuedRun,
+  type WatchedKey,
+} from './client.ts';
 import { CommandError } from '../commands/errors.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { ErrorReply, NULL_ARRAY, OK, QUEUED, type Reply } from '../commands/reply.ts';
@@ -18,12 +25,13 @@ import { keyIndexes } from '../commands/table.ts';
 import { checkReply } from './handler-faults.ts';
 import type { Server } from './server-state.ts';
 import { ARGUMENT_BYTES, COMMAND_BYTES, holdMemory, WATCH_BYTES } from './transaction-memory.ts';
+import type { Run } from './effects/run.ts';
 
 /** Up to this many watched keys are searched one by one for a key that is watched again. */
 const FEW_WATCHED = 16;
 
 /** Runs one queued command in EXEC's view; errors are replies. Passed in by the dispatcher. */
-export type RunQueued = (view: View, queued: QueuedCommand, context: ClientContext) => Reply | Promise<Reply>;
+export type RunQueued = (view: View, run: QueuedRun, context: ClientContext) => void;
 
 /** Ends a client's transaction and its watches. */
 export function forgetTransaction(client: Client): void {
@@ -80,7 +88,7 @@ export function transactionCommands(server: Server, runQueued: RunQueued): reado
       access: 'transaction',
       categories: ['transaction'],
       doc: doc('Runs the queued commands atomically.', '1.2.0', 'Depends on the queued commands.'),
-      run: (view, _args, context) => exec(view, context, runQueued),
+      run: (view, _args, context) => exec(server.collector.current, view, context, runQueued),
     },
     {
       name: 'discard',
@@ -183,7 +191,7 @@ function unwatch(_view: View, _args: Args, { client }: ClientContext): Reply {
 }
 
 /** The transaction outlasts this handler, because the commit may throw `Miss` too. The dispatcher then ends it. */
-function exec(view: View, context: ClientContext, runQueued: RunQueued): Reply | Promise<Reply> {
+function exec(run: Run, view: View, context: ClientContext, runQueued: RunQueued): Reply | Promise<Reply> {
   const { client } = context;
   const queue = client.queue;
   if (queue === undefined) throw new CommandError('ERR EXEC without MULTI');
@@ -200,52 +208,53 @@ function exec(view: View, context: ClientContext, runQueued: RunQueued): Reply |
     forgetTransaction(client);
     return NULL_ARRAY;
   }
-  const replies = runQueue(view, queue, context, runQueued);
-  return replies.some((reply) => reply instanceof Promise)
-    ? Promise.all(replies.map(async (reply) => reply))
-    : (replies as Reply[]);
+  const runs = runQueue(view, queue, context, runQueued);
+  run.parts = runs;
+  return runs.some(({ promised }) => promised !== undefined)
+    ? Promise.all(runs.map(async ({ promised, reply }) => promised ?? reply))
+    : runs.map(({ reply }) => reply);
 }
 
 /**
- * Runs the queue. After a `Miss` EXEC starts over: commands that touch no row keep the reply of their first run, so
- * that they take effect only once, and the client's database is reset. If a script pauses, EXEC is called again over
- * the same view and resumes it.
+ * Runs the queue. After a `Miss` EXEC starts over: commands that touch no row keep their first run, so that they take
+ * effect only once, and the client's database is reset. If a script pauses, EXEC is called again over the same view and
+ * resumes it.
  */
 function runQueue(
   view: View,
   queue: readonly QueuedCommand[],
   context: ClientContext,
   runQueued: RunQueued,
-): (Reply | Promise<Reply>)[] {
+): QueuedRun[] {
   const { client } = context;
-  const { before, kept } = (client.execBegun ??= { before: client.database, kept: new Map() });
-  const replies = client.execRested?.replies ?? [];
+  client.execBegun ??= { before: client.database, kept: new Map(), holdsMessages: !queue.some(changesSubscriptions) };
+  const { before, kept } = client.execBegun;
+  const runs = client.execRested?.runs ?? [];
   client.database = client.execRested?.database ?? before;
   client.execRested = undefined;
   let done = false;
   let replyBytes = 0;
   try {
-    for (let i = replies.length; i < queue.length; i++) {
-      const queued = queue[i] as QueuedCommand;
+    for (let i = Math.max(0, runs.length - 1); i < queue.length; i++) {
+      const run = (runs[i] ??= kept.get(i) ?? new QueuedRun(queue[i] as QueuedCommand));
+      const { access, selectsDatabase } = run.queued.command;
       view.database = client.database;
-      let reply: Reply | Promise<Reply> | undefined;
-      if (queued.command.access !== 'none' || queued.command.selectsDatabase === true)
-        reply = runQueued(view, queued, context);
-      else {
-        reply = kept.get(i);
-        if (reply === undefined) kept.set(i, (reply = runQueued(view, queued, context)));
-      }
-      if (!(reply instanceof Promise)) replyBytes = checkReply(reply, replyBytes);
-      replies.push(reply);
+      if (!kept.has(i)) runQueued(view, run, context);
+      if (access === 'none' && selectsDatabase !== true) kept.set(i, run);
+      replyBytes = checkReply(run.reply, replyBytes);
     }
     done = true;
-    return replies;
+    return runs;
   } catch (thrown) {
-    if (thrown instanceof Resting) client.execRested = { database: client.database, replies };
+    if (thrown instanceof Resting) client.execRested = { database: client.database, runs };
     throw thrown;
   } finally {
     if (!done) client.database = before;
   }
+}
+
+function changesSubscriptions({ command }: QueuedCommand): boolean {
+  return command.isForSubscribers === true && command.flags.includes('pubsub');
 }
 
 function isChanged(view: View, watched: Client['watched'][number]): boolean {

@@ -25,7 +25,6 @@ import type { Client, DataServer } from '../dispatch/client.ts';
 import type { SharedRows } from '../dispatch/cluster/shared-rows.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { LinkSweeper } from './link-sweeper.ts';
-import type { NotifyFeed } from '../dispatch/pubsub/notify-feed.ts';
 import { type LocalRunner, LOCAL_RUNNER } from '../dispatch/local-runner.ts';
 
 export type { Part };
@@ -37,7 +36,6 @@ interface LinkingServer extends DataServer {
   readonly ledger: Ledger;
   readonly env: Env;
   readonly keyspace: Keyspace;
-  readonly notify: Pick<NotifyFeed, 'clear'>;
   readonly rows: SharedRows | undefined;
 }
 
@@ -55,15 +53,7 @@ export class LinkedRows {
     this.server = server;
     this.sweeper = new LinkSweeper(server.keyspace, (row) => this.tidy(row));
     this.runner = server.keyspace.hooks.later(LOCAL_RUNNER);
-    server.keyspace.hooks.provide(LINKED_ROW_SEALER, (view, row) => {
-      try {
-        sealLinkedRow(view, row);
-      } catch (thrown) {
-        // The changes are abandoned, so their keyspace notifications must not be published.
-        server.notify.clear();
-        throw thrown;
-      }
-    });
+    server.keyspace.hooks.provide(LINKED_ROW_SEALER, sealLinkedRow);
   }
 
   /** Returns the next part that the peer lacks, `clean` if there is none, or undefined if the row cannot be read now. */

@@ -27,11 +27,13 @@ import type { ChangeOutcome } from '../repl/register/register-deps.ts';
 import { deletedRowState, isDelta, isLockedState } from '../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import { isLoaded, Miss } from '../keyspace/rows/miss.ts';
-import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import { isStandIn } from '../dispatch/no-connection.ts';
-import { type CommandObserver, TOLD } from '../dispatch/observe/observer.ts';
+import type { Publisher } from '../dispatch/effects/publisher.ts';
+import { errorTextOf, failedRun, onlyRun, type Ran, Run } from '../dispatch/effects/run.ts';
+import type { ServerStats } from '../dispatch/observe/server-stats.ts';
+import { ByteReader } from '../util/byte-cursor.ts';
 import type { RequestWaits } from '../dispatch/observe/request-waits.ts';
 import type { ClusterLevels } from '../dispatch/cluster/cluster-levels.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
@@ -43,28 +45,30 @@ import {
   readFailureText,
   type Failure,
 } from '../commands/errors-cluster.ts';
-import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
-import { NO_NOTES, type Note } from '../dispatch/pubsub/notify-events.ts';
-import { PendingReply } from '../dispatch/pending-reply.ts';
-import { ErrorReply, OK, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
+import { encodeForward, outcomeOnRow } from './codecs/forward-codec.ts';
+import { PendingReply, whenSettled } from '../dispatch/pending-reply.ts';
+import { ErrorReply, ownBytes, SimpleString } from '../commands/reply.ts';
 import { asksForParts } from './large-values.ts';
 import type { TransferDeps } from './value-transfers.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
-import { findOwnOutcome, type RowResult } from './own-outcome.ts';
+import { findOwnOutcome } from './own-outcome.ts';
 import type { PendingRunner } from './pending-run.ts';
 import type { Order } from '../dispatch/cluster/client-cluster.ts';
 import type { Lines, OrderedCommand } from './pipeline/pipeline-order.ts';
 import { MAX_VALUE_BYTES } from '../repl/batch/batch-message.ts';
-import { DamagedCopy, errorOf, plainState, type RowCommand, type RowHandler } from './row-handler.ts';
+import { DamagedCopy, errorOf, type RowCommand, type RowHandler } from './row-handler.ts';
 import { type CommandWrite, type Route, route, type RouteView } from './route.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { WriteTask } from '../repl/eventual/write-run.ts';
 import type { ScriptTraits } from '../dispatch/scripts/script-traits.ts';
 import type { ClusterView } from '../cluster/cluster-view.ts';
+import { needsOf } from './codecs/run-codec.ts';
 
 /** How many times a replica that is behind retries a read of a large collection before it goes to the coordinator. */
 const MAX_TRIES = 3;
+
+const NOT_RUN = new Run();
 
 /** What a command needs from the node. `ClusterRunner` implements it. */
 export interface RunDeps {
@@ -81,7 +85,7 @@ export interface RunDeps {
   readonly routeView: RouteView;
   readonly view: ClusterView;
   readonly transfers: TransferDeps;
-  readonly server: { readonly observer: Pick<CommandObserver, 'after'>; readonly waits: RequestWaits };
+  readonly server: { readonly publisher: Publisher; readonly stats: ServerStats; readonly waits: RequestWaits };
   /** Counts the writes of this node's clients that are not answered yet. */
   readonly writes: { underWay: number };
   readonly self: number;
@@ -93,17 +97,13 @@ export interface RunDeps {
   onlyReads(call: RowCommand): boolean;
   /** The same, or whether it is a script whose source names no write. */
   seemsToRead(call: RowCommand): boolean;
-  /** Adds the keys that a handler has looked up to the hit and miss statistics. */
-  countHits(view?: View): void;
-  /** Records an acknowledged write. `isWeak` means that a majority of replicas may lack it. */
-  noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void;
   /** Forwards the read to the key's coordinator. Resolves to undefined if this node is the coordinator. */
-  readAtCoordinator(run: ClientCommand): Promise<Reply | undefined>;
+  readAtCoordinator(run: ClientCommand): Promise<Run | undefined>;
   /**
    * Runs the command as a transaction. With `isInParts`, that can fetch and upload values which are too large for one
    * message (large-values.ts). Never rejects.
    */
-  runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Reply>;
+  runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Run>;
 }
 
 export class ClientCommand
@@ -130,20 +130,15 @@ export class ClientCommand
    * statistics.
    */
   private startUs: number | undefined = undefined;
-  /** Time the handler ran here, in microseconds. */
-  private workUs = 0;
+  needs: ForwardTask['needs'] = undefined;
   /** Whether a large read may run over several ticks (long-read.ts). */
   mayBeLong = false;
   /** Whether the caller accepts a streamed reply (commands/streamed-bulk.ts) from a read. */
   mayStream = false;
   private readonly deps: RunDeps;
-  /** The reply from the handler's last run. */
-  private result: Reply = null;
-  /** Whether `result` has already been copied, so that it no longer points into memory that will be reused. */
-  private isOwned = false;
+  /** The handler's last run. Once the command has ended, the run that counts. */
+  result = NOT_RUN;
   private modified: Version = ZERO_VERSION;
-  /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
-  private notes: readonly Note[] = NO_NOTES;
   /** The key's state, if the last run found it locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   /** Whether the last run was discarded, because its outcome could not be found after a failure (watched-streams.ts). */
@@ -152,7 +147,7 @@ export class ClientCommand
    * The executions of the handler at this node that changed the key. If the outcome of the write is uncertain, the
    * key's recent history is searched for them.
    */
-  private runs: OwnRun<RowResult> | undefined = undefined;
+  private runs: OwnRun<Run> | undefined = undefined;
   /** How many reads have found that this node's copy does not have the newest version. */
   private tries = 0;
   /** Whether the key has been read from disk for the fast path. */
@@ -196,7 +191,7 @@ export class ClientCommand
     const { deps, row, level } = this;
     const { levels } = deps;
     const error = levels.levelErrorFor(level, row);
-    if (error !== undefined) this.finish(new ErrorReply(error));
+    if (error !== undefined) this.finish(failedRun(error));
     else if (!this.isRead) this.followRoute(nowMs);
     // A quorum read here would only find out again that the key is a large collection of other nodes.
     else if (level === QUORUM && deps.reader.wasElsewhere(row) && !deps.transactions.hasCopy(row))
@@ -243,9 +238,8 @@ export class ClientCommand
     return this.deps.handler.watchedStreams.expectsTransaction(this.row, this.command);
   }
 
-  end(reply: Reply, workUs: number): void {
-    this.workUs = workUs;
-    this.finish(reply);
+  end(ran: Ran): void {
+    this.finish(onlyRun(ran));
   }
 
   // --- ways to run -------------------------------------------------------------------------------------------------
@@ -266,9 +260,9 @@ export class ClientCommand
   private overwrite(): void {
     const { deps } = this;
     // Run the handler once without using its result, so that invalid arguments are found before anything is sent.
-    let reply: Reply;
+    let run: Run;
     try {
-      reply = deps.handler.runOnRow(this, this.client.context, this.row, undefined, ZERO_VERSION, true);
+      run = deps.handler.runOnRow(this, this.client, this.row, undefined, ZERO_VERSION, true).ran;
     } catch (thrown) {
       if (!(thrown instanceof Miss)) throw thrown;
       // The value needs a stored format that the cluster is still switching on. Try again when that is done.
@@ -276,8 +270,8 @@ export class ClientCommand
       return;
     }
     const { level, client } = this;
-    if (asksForParts(reply)) void this.runInParts();
-    else if (reply instanceof ErrorReply) this.finish(reply);
+    if (asksForParts(run.reply)) void this.runInParts();
+    else if (run.reply instanceof ErrorReply) this.finish(run);
     // The session may have seen a stamp from a node whose clock is ahead. The new write must get a higher stamp, so
     // advance this node's clock first, and fail if that is not possible.
     else if (level.name === 'session' && !deps.levelRunner.follow(client.cluster.session.highest))
@@ -293,12 +287,14 @@ export class ClientCommand
       if (error === undefined) throw thrown;
       return error;
     });
-    if (stored instanceof ErrorReply) this.finish(stored);
+    if (stored instanceof ErrorReply) this.finish(new Run(stored));
     else if (stored !== undefined) {
-      deps.noteChange(this.client, row, stored.version, !stored.isMerged);
-      this.finish(stored.reply);
+      const run = new Run(stored.reply);
+      run.changes = 1;
+      this.client.cluster.noteWrite(row, stored.version, !stored.isMerged);
+      this.finish(run);
     } else if (deps.hasMajority(row)) this.fallBack();
-    else this.finish(new ErrorReply(NOT_STORED));
+    else this.finish(failedRun(NOT_STORED));
   }
 
   /**
@@ -348,9 +344,7 @@ export class ClientCommand
   }
 
   private async runAsTransaction(isInParts: boolean): Promise<void> {
-    const reply = await this.deps.runAsTransaction(this, isInParts);
-    this.workUs = TOLD;
-    this.finish(reply);
+    this.finish(await this.deps.runAsTransaction(this, isInParts));
   }
 
   /**
@@ -375,9 +369,11 @@ export class ClientCommand
 
   private forward(target: MemberId): void {
     const { deps } = this;
+    this.needs = needsOf(deps.view, target);
     const payload = encodeForward({
       isResp3: this.client.protocol === 3,
       isExec: false,
+      isCompact: this.needs !== undefined,
       leftMs: this.deadlineMs - deps.coordinator.nowMs(),
       learner: deps.forwarder.learnerFor(slotOfRow(this.row)),
       row: this.row,
@@ -424,16 +420,19 @@ export class ClientCommand
     const call =
       cells === undefined ? this : { command, args, database, mayStream, cells: new Map([[this.row, cells]]) };
     const isLong = this.mayBeLong && this.isLong(call, state);
-    const reply = isLong ? null : this.timed(call, state);
+    const run = isLong ? undefined : handler.runOnRow(call, this.client, this.row, state).ran;
     if (handler.metExpired && endsExpired(this.level)) {
       this.change();
       return;
     }
-    if (this.startUs !== undefined && !isLong) deps.countHits();
-    handler.publish(handler.notes);
     this.client.cluster.noteRead(this.row, modifiedOf(state), this.level !== QUORUM);
-    if (isLong) void this.showInSlices(call, read);
-    else this.finish(this.own(reply));
+    if (run === undefined) {
+      void this.showInSlices(call, read);
+      return;
+    }
+    deps.server.publisher.announce(run);
+    if (isDelta(state)) run.reply = ownBytes(run.reply);
+    this.finish(isDelta(state) ? run : owned(run));
   }
 
   /** Whether the read is large enough to run over several ticks. Throws `Miss`. */
@@ -443,9 +442,7 @@ export class ClientCommand
   }
 
   private async showInSlices(call: RowCommand, { state, cells }: FoundHere): Promise<void> {
-    const { coordinator } = this.deps;
-    const startMs = coordinator.nowMs();
-    let reply: Reply | undefined;
+    let run: Run | undefined;
     let isDamaged = false;
     const snapshot = cells?.snapshot();
     try {
@@ -455,24 +452,21 @@ export class ClientCommand
         this.client.context,
         new Map([[this.row, state]]),
       );
-      if (cells?.isGone !== true && (read.isOfOneMoment || this.deps.reader.isHere(this.row, state))) {
-        ({ reply } = read);
-        if (this.startUs !== undefined) this.deps.countHits(read.view);
-      } else discardStreams(read.reply);
+      if (cells?.isGone !== true && (read.isOfOneMoment || this.deps.reader.isHere(this.row, state))) ({ run } = read);
+      else discardStreams(read.run.reply);
     } catch (thrown) {
-      reply = errorOf(thrown);
+      const error = errorOf(thrown);
+      run = error && new Run(error);
       isDamaged = isCorruption(thrown);
       if (thrown instanceof Miss) await thrown.load().catch(() => undefined);
       // After a local disk error the read is retried, since another replica may have the data.
-      else if (reply === undefined && !isStorageError(thrown)) throw thrown;
+      else if (run === undefined && !isStorageError(thrown)) throw thrown;
     } finally {
       snapshot?.release();
     }
-    // The measured time includes work for other clients between the slices, as it does on a standalone node.
-    this.workUs += (coordinator.nowMs() - startMs) * 1000;
     if (isDamaged) this.readWhole();
-    else if (reply === undefined) this.elsewhere();
-    else this.finish(reply);
+    else if (run === undefined) this.elsewhere();
+    else this.finish(run);
   }
 
   /**
@@ -488,22 +482,10 @@ export class ClientCommand
   }
 
   private async readAtCoordinator(): Promise<void> {
-    const reply = await this.deps.readAtCoordinator(this);
-    if (reply !== undefined) this.finish(reply);
+    const run = await this.deps.readAtCoordinator(this);
+    if (run !== undefined) this.finish(run);
     else if (this.tries === 0) this.read();
     else this.change();
-  }
-
-  /** Runs the handler and adds its duration to `workUs`. */
-  private timed(call: RowCommand, state: Uint8Array | undefined, ballot?: Version): Reply {
-    const { coordinator, handler } = this.deps;
-    const startMs = coordinator.nowMs();
-    const reply = handler.runOnRow(call, this.client.context, this.row, state, ballot);
-    this.workUs += (coordinator.nowMs() - startMs) * 1000;
-    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
-    // ends. So such a reply is copied.
-    this.isOwned = isDelta(state);
-    return this.isOwned ? ownBytes(reply) : reply;
   }
 
   // --- DirectTask --------------------------------------------------------------------------------------------------
@@ -511,26 +493,14 @@ export class ClientCommand
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    const changed = this.runOn(state, ballot);
-    this.needsTransaction = this.deps.handler.watchedStreams.needsTransaction(this.row, state, changed, ballot);
+    const { handler } = this.deps;
+    const { ran: result, state: changed } = handler.runOnRow(this, this.client, this.row, state, ballot);
+    this.result = result;
+    this.modified = modifiedOf(changed);
+    this.needsTransaction = handler.watchedStreams.needsTransaction(this.row, state, changed, ballot);
     const after = this.needsTransaction ? state : changed;
-    const result = { reply: this.result, notes: this.notes };
     this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result });
     return after;
-  }
-
-  private runOn(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
-    const { handler } = this.deps;
-    if (this.isBlind) {
-      this.result = OK;
-      this.modified = ballot;
-      this.notes = NO_NOTES;
-      return plainState(this.args, ballot);
-    }
-    this.result = this.timed(this, state, ballot);
-    this.modified = modifiedOf(handler.state);
-    this.notes = handler.notes;
-    return handler.state;
   }
 
   passOn(): void {
@@ -550,10 +520,8 @@ export class ClientCommand
     if (outcome.kind === 'uncertain' && !this.isRead) void this.findOutcome();
     else if (outcome.kind !== 'done') this.failed(outcome.kind);
     else if (locked === undefined && this.needsTransaction) void this.runAsTransaction(false);
-    else if (locked === undefined) {
-      this.deps.handler.publish(this.notes);
-      this.acknowledge(this.modified, this.own(this.result));
-    } else if (this.tries > MAX_TRIES && this.deps.coordinator.nowMs() < this.deadlineMs) {
+    else if (locked === undefined) this.acknowledge(this.modified, owned(this.result));
+    else if (this.tries > MAX_TRIES && this.deps.coordinator.nowMs() < this.deadlineMs) {
       // The command is a read that was run as a write, and has found the key locked. Restart it as a read, which does
       // not wait for locks. If it waited, one transaction after another could starve it.
       this.tries = 0;
@@ -569,48 +537,47 @@ export class ClientCommand
     this.runs = undefined;
     if (outcome === 'again') this.collided();
     else if (typeof outcome === 'string') this.failed(outcome);
-    else {
-      this.deps.handler.publish(outcome.result.notes);
-      this.acknowledge(outcome.modified, ownBytes(outcome.result.reply));
-    }
+    else this.acknowledge(outcome.modified, owned(outcome.result));
   }
 
   /** Replies to a write that a majority has accepted. At a level above quorum, first waits for the further replicas. */
-  private acknowledge(version: Version, reply: Reply): void {
+  private acknowledge(version: Version, run: Run): void {
     const { deps, row, level } = this;
+    const { reply } = run;
     if (asksForParts(reply)) {
       void this.runInParts();
       return;
     }
-    if (this.command.followsReferences === true && reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
+    if (this.command.followsReferences === true && errorTextOf(run) === OTHER_ROWS) {
       void this.runAsTransaction(false);
       return;
     }
-    deps.noteChange(this.client, row, version, false);
+    deps.server.publisher.announce(run);
+    this.client.cluster.noteWrite(row, version, false);
     const isEnough = level === QUORUM || this.command.access === 'read' || !deps.levels.isAbove(level, row);
     if (isEnough || reply instanceof ErrorReply) {
-      this.finish(reply);
+      this.finish(run);
       return;
     }
     deps.levelRunner.confirm(row, level, version, this.deadlineMs, (confirmed) => {
-      this.finish(confirmed ? reply : new ErrorReply(notEverywhere(levelText(level))));
+      if (!confirmed) run.reply = new ErrorReply(notEverywhere(levelText(level)));
+      this.finish(run);
     });
   }
 
   // --- WriteTask ---------------------------------------------------------------------------------------------------
 
   stateFor(version: Version): Uint8Array | undefined {
-    const { handler } = this.deps;
-    this.result = handler.runOnRow(this, this.client.context, this.row, undefined, version, true);
+    const { ran, state } = this.deps.handler.runOnRow(this, this.client, this.row, undefined, version, true);
+    this.result = ran;
     // If the key expires at once, the handler returns no state. A tombstone is then written instead.
-    this.notes = handler.notes;
-    return handler.state ?? deletedRowState(version);
+    return state ?? deletedRowState(version);
   }
 
   written(version: Version): void {
-    this.deps.noteChange(this.client, this.row, version, true);
-    this.deps.handler.publish(this.notes);
-    this.finish(this.own(this.result));
+    this.client.cluster.noteWrite(this.row, version, true);
+    this.deps.server.publisher.announce(this.result);
+    this.finish(owned(this.result));
   }
 
   // --- ForwardTask -------------------------------------------------------------------------------------------------
@@ -628,13 +595,10 @@ export class ClientCommand
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
-    const outcome = outcomeOf(payload, start, end);
-    if (outcome.kind !== 'done') {
-      this.failed(outcome.kind);
-      return;
-    }
-    if (outcome.messages !== undefined) this.deps.handler.publish(outcome.messages);
-    this.acknowledge(outcome.version, outcome.reply);
+    const from = new ByteReader(payload, start, end).compact(this.needs !== undefined);
+    const outcome = outcomeOnRow(from, { keys: [this.row], stats: this.deps.server.stats.commands }, false);
+    if (outcome.kind === 'done') this.acknowledge(outcome.version, onlyRun(outcome.result));
+    else this.failed(outcome.kind);
   }
 
   failed(reason: Failure): void {
@@ -644,30 +608,43 @@ export class ClientCommand
       return;
     }
     const isRead = this.command.access === 'read';
-    this.finish(new ErrorReply(isRead ? readFailureText(reason) : failureText(reason)));
+    this.finish(failedRun(isRead ? readFailureText(reason) : failureText(reason)));
   }
 
   // --- the end -----------------------------------------------------------------------------------------------------
 
-  private finish(reply: Reply): void {
-    const { deps, client, command, startUs } = this;
-    if (startUs === undefined) {
-      this.settle(reply);
-      return;
-    }
-    deps.lines.remove(this);
-    if (command.access !== 'read') deps.writes.underWay--;
-    deps.server.observer.after(client, command, this.args, startUs, reply, this.workUs);
-    this.settle(reply);
+  /** Resolves when a command that runs on behalf of another one has ended. The caller publishes the run. */
+  async whenEnded(): Promise<Run> {
+    await whenSettled(this);
+    return this.result;
   }
 
-  /**
-   * Copies the reply if it may refer to memory that will be reused. A reply that is a single byte string needs no copy,
-   * because it points into the command's arguments or the key's state, which are not reused.
-   */
-  private own(reply: Reply): Reply {
-    if (this.isOwned) return reply;
-    if (typeof reply !== 'object' || reply === null || reply instanceof SimpleString) return reply;
-    return reply instanceof Uint8Array ? reply : ownBytes(reply);
+  private finish(run: Run): void {
+    const { deps, client, command, startUs } = this;
+    this.result = run;
+    if (startUs === undefined) {
+      this.settle(run.reply);
+      return;
+    }
+    if (command.access !== 'read') deps.writes.underWay--;
+    const served = deps.server.publisher.finish(client, this, run, startUs);
+    if (served === undefined) this.answer();
+    else void served.then(() => this.answer());
   }
+
+  private answer(): void {
+    this.deps.lines.remove(this);
+    this.settle(this.result.reply);
+  }
+}
+
+/**
+ * Copies the reply if it may refer to memory that will be reused. A reply that is a single byte string needs no copy,
+ * because it points into the command's arguments or the key's state, which are not reused.
+ */
+function owned(run: Run): Run {
+  const { reply } = run;
+  const isPlain = typeof reply !== 'object' || reply instanceof SimpleString || reply instanceof Uint8Array;
+  if (!isPlain) run.reply = ownBytes(reply);
+  return run;
 }

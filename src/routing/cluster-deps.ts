@@ -2,7 +2,7 @@
 
 import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
-import type { Reply } from '../commands/reply.ts';
+import type { Run } from '../dispatch/effects/run.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
 import type { RemoteStreams } from './remote-streams.ts';
@@ -25,5 +25,5 @@ export interface SeveralRowsDeps extends RunDeps {
   part(client: Client, command: AnyCommand, args: Args, key: RowName | number): ClientCommand;
   rowAt(database: number, args: Args, i: number): RowName;
   deadlineMs(): number;
-  runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Reply>;
+  runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Run>;
 }

@@ -8,7 +8,6 @@ import { tallyOf } from '../repl/register/quorum.ts';
 import { versionText } from '../keyspace/versions/version.ts';
 import { MapReply, type Reply } from '../commands/reply.ts';
 import { levelText } from '../repl/coordinator/level.ts';
-import { whenSettled } from '../dispatch/pending-reply.ts';
 import type { ClientCommand } from './client-command.ts';
 import { Args } from '../commands/args.ts';
 import { isWrite } from '../commands/command.ts';
@@ -93,7 +92,9 @@ async function explainOneKey(deps: ExplainDeps, run: ClientCommand): Promise<Rep
   const isRead = command.access === 'read';
   const coordinator = isRead ? view.self : runner.routeView.coordinatorOf(slotOfRow(row));
   run.start();
-  const reply = await whenSettled(run);
+  const result = await run.whenEnded();
+  const { reply } = result;
+  await runner.server.publisher.publish(run.client, command, run.args, result, startUs);
   const tookUs = clock.monotonicUs() - startUs;
   const path = run.lastRoute?.path;
   return new MapReply([

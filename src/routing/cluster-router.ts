@@ -14,7 +14,7 @@
  * Invariants:
  * - A connection's commands on keys keep their order, and may run as a batch instead of as above (pipeline/). So do EXEC,
  *   PUBLISH and PING. Any other command starts when all earlier ones are answered (`mustWait`).
- * - The statistics of commands, hits and misses are kept at the client's node, wherever the handler runs.
+ * - The effects of a command are published at the client's node, wherever the handler runs (dispatch/effects/).
  */
 
 import { unreachable } from '../util/assert.ts';
@@ -33,9 +33,9 @@ import { isOnDatabases, plan, Planned, planOf } from './cluster-plan.ts';
 import type { ClusterLevels } from '../dispatch/cluster/cluster-levels.ts';
 import { atMajority, FLUSH_AT_MAJORITY, levelOfExec, NOT_JOINED, WRITTEN_IN_PART } from '../commands/errors-cluster.ts';
 import { AFTERWARDS, type ExecPart, planExec } from './exec-plan.ts';
-import { type PendingReply, whenSettled } from '../dispatch/pending-reply.ts';
+import type { PendingReply } from '../dispatch/pending-reply.ts';
 import { ErrorReply, OK, type Reply } from '../commands/reply.ts';
-import { TOLD } from '../dispatch/observe/observer.ts';
+import { joinedRun, type Run } from '../dispatch/effects/run.ts';
 import { orderOf } from './pipeline/pipeline-order.ts';
 import type { LineScheduler } from './pipeline/line-scheduler.ts';
 import { joinsLine, LineEntries } from './pipeline/line-entries.ts';
@@ -55,7 +55,7 @@ interface RouterDeps extends SeveralRowsDeps {
   readonly lines: LineScheduler;
   readonly sole: SoleReplica | undefined;
   requestTimeoutMs(): number;
-  runUncounted(client: Client, words: Args): Promise<Reply>;
+  runPart(client: Client, words: Args): Promise<Run>;
 }
 
 export class ClusterRouter implements Router {
@@ -103,7 +103,7 @@ export class ClusterRouter implements Router {
     if (command.access === 'none' || command.blocks !== undefined) return true;
     const { planned } = this;
     planOf(command, args, planned);
-    // A tracked key is registered when its read arrives, so an earlier write of it must have ended by then.
+    // The client would be told of its own earlier write of a key, and drop what it has just read.
     const isTracked = client.tracking !== undefined;
     if (planned.kind === plan.ROW) {
       if (pipeline.order !== orderOf(client, this.order) || (this.server.eviction.isOn && showsUses(command)))
@@ -167,13 +167,8 @@ export class ClusterRouter implements Router {
             this.runEach(client, command.eachPairAs as string, words),
           );
         }
-        return this.counted(
-          client,
-          command,
-          args,
-          startUs,
-          (words) => this.several.change(client, command, words, this.levels.beyondOf(client)),
-          TOLD,
+        return this.counted(client, command, args, startUs, (words) =>
+          this.several.change(client, command, words, this.levels.beyondOf(client)),
         );
       default:
         return unreachable(planned.kind);
@@ -181,9 +176,9 @@ export class ClusterRouter implements Router {
   }
 
   /** Runs a read at a replica of its key, or here if none is reachable. */
-  private async readAtReplica(client: Client, command: AnyCommand, args: Args, row: RowName): Promise<Reply> {
+  private async readAtReplica(client: Client, command: AnyCommand, args: Args, row: RowName): Promise<Run> {
     const forwarded = await this.runs.readAtCoordinator(this.runs.part(client, command, args, row));
-    return forwarded === undefined ? await this.runs.runUncounted(client, args) : forwarded;
+    return forwarded ?? (await this.runs.runPart(client, args));
   }
 
   /**
@@ -210,15 +205,15 @@ export class ClusterRouter implements Router {
     return true;
   }
 
-  private runEach(client: Client, name: string, args: Args): Promise<Reply> {
+  private runEach(client: Client, name: string, args: Args): Promise<Run> {
     const command = this.host.table.get(name) as AnyCommand;
-    const parts: Promise<Reply>[] = [];
+    const parts: Promise<Run>[] = [];
     for (let i = 1; i < args.count; i += 2) {
       const run = this.runs.part(client, command, Args.of(name, args.at(i), args.at(i + 1)), 1);
       run.start();
-      parts.push(whenSettled(run));
+      parts.push(run.whenEnded());
     }
-    return Promise.all(parts).then(replyOfParts);
+    return Promise.all(parts).then((runs) => joinedRun(replyOfParts(runs.map(({ reply }) => reply)), runs));
   }
 
   /**
@@ -234,17 +229,13 @@ export class ClusterRouter implements Router {
     );
   }
 
-  /**
-   * Runs `work` on a copy of the arguments, then counts the command in the statistics. `workUs` is the execution time
-   * to record, or `TOLD` if that time has been recorded elsewhere.
-   */
+  /** Runs `work` on a copy of the arguments, and then publishes its run. */
   private async counted(
     client: Client,
     command: AnyCommand,
     args: Args,
     startUs: number,
-    work: (words: Args) => Promise<Reply>,
-    workUs?: number,
+    work: (words: Args) => Promise<Run>,
   ): Promise<Reply> {
     const words = args.copy();
     const { writes } = this.runs;
@@ -253,13 +244,14 @@ export class ClusterRouter implements Router {
     const isChange =
       command.runs !== 'queue' && isWrite(command) && !this.server.scripts.isReadOnlyCall(command, words);
     if (isChange) writes.underWay++;
+    let run: Run;
     try {
-      const reply = await work(words);
-      this.server.observer.after(client, command, words, startUs, reply, workUs, workUs ?? 0);
-      return reply;
+      run = await work(words);
     } finally {
       if (isChange) writes.underWay--;
     }
+    await this.server.publisher.finish(client, { command, args: words }, run, startUs);
+    return run.reply;
   }
 
   private refuse(client: Client, command: AnyCommand, args: Args, startUs: number, error: string): Reply {

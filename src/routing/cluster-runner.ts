@@ -15,8 +15,6 @@ import { hasHealthyMajority } from '../repl/register/quorum.ts';
 import { SlotQuorums } from '../repl/reads/slot-quorums.ts';
 import { SYSTEM_DATABASE } from '../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
-import type { Version } from '../keyspace/versions/version.ts';
-import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import { isWrite } from '../commands/command.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
@@ -28,7 +26,7 @@ import { explain } from './cluster-explain.ts';
 import { type ChangePolicies, ClusterLevels, NOTHING_BEYOND } from '../dispatch/cluster/cluster-levels.ts';
 import { ClusterTransactions } from './cluster-transactions.ts';
 import { POLICIES_NOT_SPREAD } from '../commands/errors-cluster.ts';
-import { countHits } from '../dispatch/hits.ts';
+import { joinedRun, onlyRun, type Ran, Run } from '../dispatch/effects/run.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
 import { ErrorReply, OK, type Reply } from '../commands/reply.ts';
@@ -63,6 +61,7 @@ import { SHARED_ROWS } from '../dispatch/node-services.ts';
 import { CommandRelay } from './relay/relay.ts';
 import { SentScripts } from './sent-scripts.ts';
 import { ClusterRouter } from './cluster-router.ts';
+import type { CapabilitySet } from '../schema/capabilities.ts';
 
 export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   readonly coordinator: Coordinator;
@@ -84,7 +83,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   readonly sent: SentScripts;
   readonly requestTimeoutMs: () => number;
   private readonly keyspace: ClusterKeyspace;
-  private readonly several: SeveralRows;
+  readonly several: SeveralRows;
   readonly lines: LineScheduler;
   readonly router: ClusterRouter;
   readonly traits: ScriptTraits;
@@ -204,16 +203,20 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       view,
       proposer,
       chain: this.chain,
-      transact: (client, calls, isOneWrite) =>
-        this.host.orError(
-          isOneWrite ? this.several.writeTogether(client, calls) : this.several.changeTogether(client, calls),
-        ),
+      transact: async (client, calls, isOneWrite) => {
+        const running = isOneWrite
+          ? this.several.writeTogether(client, calls)
+          : this.several.changeTogether(client, calls);
+        const results = await this.host.orError(running);
+        return results instanceof Run ? calls.map((): Ran => results) : results;
+      },
     });
     this.router = new ClusterRouter(this, this.host, this.several);
     server.hooks.provide(ROUTER, this.router);
     this.forwardServer = new ForwardServer({
       forwarder: this.forwarder,
       handler: this.handler,
+      publisher: server.publisher,
       transactions,
       standIn: standInFor(server, { isResp3: false, database: 0 }),
       coordinator,
@@ -223,7 +226,6 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       forwardedReads: this.several.forwardedReads,
       table: options.host.table,
       isMember: () => view.topology !== undefined,
-      takesMessages: (origin) => view.supports(origin, 'hedging'),
     });
   }
 
@@ -231,10 +233,10 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return this.view.self;
   }
 
-  /** Answers EVALUATE. Throws `DamagedError`. */
-  evaluate(payload: Uint8Array, readsFields: boolean): Promise<Uint8Array> {
+  /** Answers EVALUATE for a node with these capabilities. Throws `DamagedError`. */
+  evaluate(payload: Uint8Array, asker: CapabilitySet | undefined): Promise<Uint8Array> {
     const { server, host, coordinator, lines } = this;
-    return evaluate({ server, table: host.table, coordinator, runner: lines.runner, readsFields }, payload);
+    return evaluate({ server, table: host.table, coordinator, runner: lines.runner, asker }, payload);
   }
 
   // --- for commands ------------------------------------------------------------------------------------------------
@@ -249,31 +251,22 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return isScript(command) ? this.traits.seemsToRead(call) : command.readOnlyForm?.(args) !== undefined;
   }
 
-  countHits(view: View = this.handler.view): void {
-    countHits(this.server.stats, view);
-  }
-
-  noteChange(client: Client, row: RowName, version: Version, isWeak: boolean): void {
-    this.server.keyspace.changes++;
-    client.cluster.noteWrite(row, version, isWeak);
-  }
-
   hasMajority(row: RowName): boolean {
     return hasHealthyMajority(this.view, slotOfRow(row));
   }
 
-  async runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Reply> {
+  async runAsTransaction(run: ClientCommand, isInParts: boolean): Promise<Run> {
     const { client, row, level } = run;
     if (isWrite(run.command)) client.cluster.noteUnlistedWrite();
     const isAbove = run.command.access !== 'read' && this.levels.isAbove(level, row);
     const beyond = isAbove ? () => level : NOTHING_BEYOND;
-    const replies = await this.host.orError(
+    const ran = await this.host.orError(
       this.several.runner.transact(client, new Map([[row, NO_MARKS]]), [run], beyond, isInParts),
     );
-    return Array.isArray(replies) ? (replies[0] as Reply) : replies;
+    return onlyRun(ran);
   }
 
-  readAtCoordinator(run: ClientCommand): Promise<Reply | undefined> {
+  readAtCoordinator(run: ClientCommand): Promise<Run | undefined> {
     const { client, row, level, deadlineMs } = run;
     const lacked = { row, isAlone: true, takesAnyCopy: level.takesAnyCopy === true, mayStream: run.mayStream };
     return this.several.forwardedReads.forward(client, run, lacked, deadlineMs);
@@ -352,6 +345,11 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return new ClientCommand(this, client, command, args, row, this.deadlineMs());
   }
 
+  /** Requires: the words name a command. */
+  commandOf(words: Args): AnyCommand {
+    return this.host.table.resolve(words) as AnyCommand;
+  }
+
   rowAt(database: number, args: Args, i: number): RowName {
     const physical = this.server.keyspace.physicalDatabase(database);
     return rowNameOf(physical, args.bytes, args.starts[i] as number, args.ends[i] as number);
@@ -364,12 +362,21 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const { handler } = this;
     handler.begin(client.database);
     for (const i of keyIndexes(command, args)) handler.given.give(this.rowAt(client.database, args, i), undefined);
-    return handler.reply(command, args, client.context);
+    return handler.run({ command, args, database: client.database }, client).reply;
   }
 
-  /** Runs a read, write or transaction on behalf of another command, without counting it in the statistics. */
-  runUncounted(client: Client, words: Args, beyond = NOTHING_BEYOND): Promise<Reply> {
-    const command = this.host.table.resolve(words) as AnyCommand;
+  async runUncounted(client: Client, words: Args): Promise<Reply> {
+    const { publisher, env } = this.server;
+    const command = this.commandOf(words);
+    const sinceUs = env.clock.monotonicUs();
+    const run = await this.runPart(client, words);
+    if (command.access !== 'read') void publisher.publish(client, command, words, run, sinceUs);
+    return run.reply;
+  }
+
+  /** Runs a read, write or transaction on behalf of another command, which publishes the run or drops it. */
+  runPart(client: Client, words: Args, beyond = NOTHING_BEYOND): Promise<Run> {
+    const command = this.commandOf(words);
     const { planned } = this;
     planOf(command, words, planned);
     if (planned.kind === plan.ROWS) {
@@ -381,11 +388,11 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     run.level = beyond(run.row) ?? QUORUM;
     if (command.access === 'read') run.read();
     else run.change();
-    return whenSettled(run);
+    return run.whenEnded();
   }
 
   readLong(client: Client, words: Args, timeoutMs: number): Promise<Reply> {
-    const command = this.host.table.resolve(words) as AnyCommand;
+    const command = this.commandOf(words);
     const row = this.rowAt(client.database, words, 1);
     const run = new ClientCommand(this, client, command, words, row, this.coordinator.nowMs() + timeoutMs);
     run.level = QUORUM;
@@ -396,10 +403,10 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
 
   /** Like `runUncounted`, for a read of keys at the client's level, which may take several ticks. */
   readUncounted(client: Client, words: Args): Promise<Reply> {
-    const command = this.host.table.resolve(words) as AnyCommand;
+    const command = this.commandOf(words);
     const { planned } = this;
     planOf(command, words, planned);
-    if (planned.kind === plan.READ) return this.several.readPart(client, command, words);
+    if (planned.kind === plan.READ) return this.several.readPart(client, command, words).then(({ reply }) => reply);
     const run = this.part(client, command, words, planned.keyAt);
     run.mayBeLong = true;
     run.start();
@@ -412,25 +419,34 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
    * Runs a command on whole databases, or on ACL users or function libraries. The caller must not change `words` until
    * the command ends.
    */
-  runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Reply> {
+  async runOnWhole(client: Client, command: AnyCommand, words: Args): Promise<Run> {
     const { systemRow } = command;
-    if (systemRow === undefined) return this.keyspace.run(client, command, words);
-    return this.runOnSystemRow(client, command, systemRow, words);
+    const { clock } = this.server.env;
+    const startUs = clock.monotonicUs();
+    const run =
+      systemRow === undefined
+        ? new Run(await this.keyspace.run(client, command, words))
+        : await this.runOnSystemRow(client, command, systemRow, words);
+    run.workUs = clock.monotonicUs() - startUs;
+    run.wasElsewhere = true;
+    return run;
   }
 
   /** Runs a command on a key of the system database, which is replicated like any other key. */
-  private async runOnSystemRow(client: Client, command: AnyCommand, key: Uint8Array, words: Args): Promise<Reply> {
-    const attempt = (): Promise<Reply> => {
+  private async runOnSystemRow(client: Client, command: AnyCommand, key: Uint8Array, words: Args): Promise<Run> {
+    let last = new Run();
+    const attempt = async (): Promise<Reply> => {
       const run = this.part(client, command, words, rowNameOf(SYSTEM_DATABASE, key, 0, key.length));
       if (command.access === 'read') run.read();
       else run.change();
-      return whenSettled(run);
+      last = await run.whenEnded();
+      return last.reply;
     };
-    if (command.access === 'read') return attempt();
+    if (command.access === 'read') return joinedRun(await attempt(), [last]);
     const isShard = asksEveryNode(client);
     const patienceMs = this.requestTimeoutMs();
     const reply = await this.systemChanges.run(command, words, { isShard, patienceMs }, attempt);
     await this.server.shared.rereadEverywhere();
-    return reply;
+    return joinedRun(reply, [last]);
   }
 }

@@ -16,8 +16,9 @@
  *   first tries its rows out of turn, like one that does not block.
  * - XREAD and XREADGROUP first read all their streams at once, as without BLOCK, unless some have no majority.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
- *   element arrives, a second change puts it back at the end where it was. It is lost only if this node ends in
- *   between or, which is logged, if the outcome of the second change is uncertain.
+ *   element arrives, a second change puts it back at the end where it was (put-back.ts). It is lost only if this node
+ *   ends in between or, which is logged, if the outcome of the second change is uncertain.
+ * - A write that creates a list or sorted set is answered after its waiters at this node are served (wait-passes.ts).
  * - XREAD counts as blocked only once `$` has been replaced by an id (starting-points.ts). When its time is up it looks once more,
  *   so it does not miss an entry whose notice was lost or late.
  * - A loss of the majority ends no wait, unless it leaves the outcome of a try uncertain.
@@ -39,7 +40,7 @@ import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { ClusterRunner } from './cluster-runner.ts';
 import type { Blocking } from '../commands/command.ts';
 import { NO_SUCH_KEY, WRONG_TYPE } from '../commands/errors.ts';
-import { NO_QUORUM, NOT_JOINED, OVERLOADED, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
+import { NO_QUORUM, TOO_MANY_KEYS, UNREAD } from '../commands/errors-cluster.ts';
 import { typeName } from '../commands/key-row.ts';
 import { ErrorReply, NULL_ARRAY, type Reply, SimpleString } from '../commands/reply.ts';
 import { keyIndexes } from '../commands/table.ts';
@@ -49,7 +50,10 @@ import type { Server } from '../dispatch/server-state.ts';
 import { queuedKeys } from '../dispatch/transaction.ts';
 import { StartingPoints } from '../dispatch/blocking/starting-points.ts';
 import { equalBytes } from '../util/bytes.ts';
+import { joinedRun, onlyRun, type Run, type WrittenKey } from '../dispatch/effects/run.ts';
+import { isPassing, putBack } from './put-back.ts';
 import { leaseOver } from './route.ts';
+import { WaitPasses } from './wait-passes.ts';
 
 /** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
@@ -64,10 +68,6 @@ const KEYS_AT_ONCE = 500;
 
 /** Rows polled after one such look; the others wait for the next. */
 const MAX_POLLS = 1_000;
-
-/** How often, and at which interval, putting an element back is tried. */
-const UNDO_TRIES = 20;
-const UNDO_WAIT_MS = 500;
 
 /**
  * How long a stopping node goes on serving after it has handed out its last element. Workers such as those of Celery and
@@ -97,6 +97,7 @@ export class ClusterWaits implements SharedWaits {
   /** The waiters whose first try is at a lease. They subscribe to their rows only if that finds nothing. */
   private readonly relayed = new Set<Waiter>();
   private readonly startingPoints = new StartingPoints();
+  private readonly passes: WaitPasses;
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
   /** The number of tries that may write, and of elements that are being put back. */
@@ -110,6 +111,7 @@ export class ClusterWaits implements SharedWaits {
     this.blocked = options.server.blocked;
     this.rows = options.rows;
     this.watch = options.watch;
+    this.passes = new WaitPasses(options.server.env.timers);
   }
 
   get isShared(): boolean {
@@ -213,27 +215,26 @@ export class ClusterWaits implements SharedWaits {
   private tryWhole(waiter: Waiter): Promise<boolean> | undefined {
     const { args, client } = waiter;
     if (this.isFinishing || !client.connection.isOpen) return undefined;
-    const { clock } = this.server.env;
-    const startUs = clock.monotonicUs();
     const relayed = this.relay(waiter, args);
     if (relayed !== undefined) this.relayed.add(waiter);
-    return relayed?.then((reply) => {
+    return relayed?.then((run) => {
       this.relayed.delete(waiter);
-      if (reply === undefined || isOutage(reply)) return false;
+      if (run === undefined || isOutage(run.reply)) return false;
+      const { reply } = run;
       if (isNothing(reply)) return true;
-      if (this.handOut(waiter, reply, clock.monotonicUs() - startUs) || reply instanceof ErrorReply) return false;
+      if (this.handOut(waiter, run) || reply instanceof ErrorReply) return false;
       // The reply of a command that can wait for several keys begins with the key.
       const { places } = waiter;
       const at = places.find(
         (i) => places.length === 1 || equalBytes(args.at(i), (reply as Uint8Array[])[0] as Uint8Array),
       );
-      this.startPutBack(waiter, at as number, reply);
+      this.startPutBack(waiter, at as number, run);
       return false;
     });
   }
 
   /** Runs a try under a lease. The result is undefined, now or later, if no lease has run it. */
-  private relay({ client, command, database, beyond }: Waiter, args: Args): Promise<Reply | undefined> | undefined {
+  private relay({ client, command, database, beyond }: Waiter, args: Args): Promise<Run | undefined> | undefined {
     const { rows: runs } = this;
     if (command.access === 'read') return undefined;
     const rows = keyIndexes(command, args).map((i) => runs.rowAt(database, args, i));
@@ -247,10 +248,9 @@ export class ClusterWaits implements SharedWaits {
     const steps = [[{ command, args, database }]];
     const deadlineMs = runs.deadlineMs();
     const request = { client, steps, watched: undefined, isTransaction, waitsForLocks: false, rows, deadlineMs };
-    return runs.relay.run(lease, request).then((ran) => {
+    return runs.relay.run(lease, request).then((step) => {
       runs.writes.underWay--;
-      if (typeof ran === 'string') return undefined;
-      return Array.isArray(ran.reply) ? (ran.reply[0] as Reply) : ran.reply;
+      return typeof step === 'string' ? undefined : onlyRun(step.ran);
     });
   }
 
@@ -261,10 +261,26 @@ export class ClusterWaits implements SharedWaits {
     table.hold(row);
     const serving = this.polled.delete(row) ? this.servePolled(row) : this.serveInOrder(row, table.waitersOf(row));
     this.track(serving);
-    void serving.finally(() => {
+    this.passes.begin(row, serving, () => {
       table.release(row);
       this.blocked.serve();
     });
+  }
+
+  wake(written: readonly WrittenKey[]): Promise<void> | undefined {
+    if (this.isFinishing || this.server.pause.mode !== 'none') return undefined;
+    const woken = new Map<RowName, RowType>();
+    for (const { row, type } of written)
+      if (type !== rowType.DELETED && this.hasBlocked(row, type)) woken.set(row, type);
+    if (woken.size === 0) return undefined;
+    return this.passes.after([...woken.keys()], (row) => this.heard(row, woken.get(row) as RowType));
+  }
+
+  private hasBlocked(row: RowName, type: RowType): boolean {
+    for (const waiter of this.blocked.table.waitersOf(row)) {
+      if (waiter.blocks.type === type && !this.starting.has(waiter)) return true;
+    }
+    return false;
   }
 
   /** If all waiters of the row are in a try, as on a busy queue, each looks at the row again after that. */
@@ -352,7 +368,7 @@ export class ClusterWaits implements SharedWaits {
         const type = types[i];
         const row = rows[from + i] as RowName;
         if (isOutage(type) || !this.rows.hasMajority(row)) this.poll(row);
-        else if (type instanceof ErrorReply) this.blocked.end(waiter, type);
+        else if (type instanceof ErrorReply) this.blocked.endEmpty(waiter, type);
         else if (typeIn(type) !== rowType.DELETED) await this.tryWord(waiter, row, at, true);
       }
     }
@@ -362,22 +378,22 @@ export class ClusterWaits implements SharedWaits {
   private async tryAll(waiter: Waiter, rows: readonly RowName[]): Promise<boolean> {
     const { client, blocks, args, beyond } = waiter;
     if (this.isFinishing || !rows.every((row) => this.rows.hasMajority(row))) return false;
-    const { clock } = this.server.env;
-    const startUs = clock.monotonicUs();
-    const reply = await this.rows.runUncounted(client, args, beyond);
-    if (isOutage(reply)) return false;
-    if (!isNothing(reply)) this.handOut(waiter, reply, clock.monotonicUs() - startUs);
+    const run = await this.rows.runPart(client, args, beyond);
+    if (isOutage(run.reply)) return false;
+    if (!isNothing(run.reply)) this.handOut(waiter, run);
     else if (blocks.dependsOnTime?.(args) === true) for (const row of rows) this.poll(row, retryMs.UPKEEP);
     return true;
   }
 
-  /** Returns false if the client has gone. */
-  private handOut(waiter: Waiter, reply: Reply, workUs: number): boolean {
-    this.handedOutMs = monotonicMs(this.server.env.clock);
-    if (!this.isWaiting(waiter)) return false;
-    // That time was spent waiting for other nodes.
-    this.blocked.end(waiter, reply, workUs, 0, 0);
-    return true;
+  /** Publishes a try that has found something in `row`. Returns false if the client has gone. */
+  private handOut(waiter: Waiter, run: Run, row?: RowName): boolean {
+    const { client, command, args, sinceUs } = waiter;
+    const { env, publisher } = this.server;
+    this.handedOutMs = monotonicMs(env.clock);
+    const isWaiting = this.isWaiting(waiter);
+    const served = isWaiting ? this.blocked.end(waiter, run) : publisher.publish(client, command, args, run, sinceUs);
+    if (served !== undefined && row !== undefined) this.passes.moved(row, served);
+    return isWaiting;
   }
 
   /** Reads the row's type, and serves the waiters that it concerns. */
@@ -409,10 +425,10 @@ export class ClusterWaits implements SharedWaits {
         continue;
       }
       this.beginTry(waiter);
-      const found = await this.tryWord(waiter, row, at, false);
+      const mayHaveMore = await this.tryWord(waiter, row, at, false);
       this.rest(waiter);
       // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
-      if (!found && isConsumed(waiter.blocks)) return;
+      if (!mayHaveMore && isConsumed(waiter.blocks)) return;
     }
   }
 
@@ -428,7 +444,7 @@ export class ClusterWaits implements SharedWaits {
     const { table } = this.blocked;
     for (const row of waiter.missed) table.changed(row);
     waiter.missed = [];
-    if (waiter.ending !== undefined) this.blocked.end(waiter, waiter.ending);
+    if (waiter.ending !== undefined) this.blocked.endEmpty(waiter, waiter.ending);
     this.blocked.serve();
   }
 
@@ -446,7 +462,7 @@ export class ClusterWaits implements SharedWaits {
     const gone = waiter.notice(type);
     if (gone === undefined) return type === waiter.blocks.type;
     if (waiter.isTrying) this.poll(row);
-    else if (this.isWaiting(waiter)) this.blocked.end(waiter, gone);
+    else if (this.isWaiting(waiter)) this.blocked.endEmpty(waiter, gone);
     return false;
   }
 
@@ -455,17 +471,17 @@ export class ClusterWaits implements SharedWaits {
     if (watched !== undefined) watched.isQuiet = isQuiet;
   }
 
-  /** Tries the row, which argument `at` names. Returns false if there was nothing. */
+  /** Tries the row, which argument `at` names. Returns false if there was nothing, or nothing is left. */
   private async tryWord(waiter: Waiter, row: RowName, at: number, isFirst: boolean): Promise<boolean> {
     const { client, blocks, args } = waiter;
     // From here on an element may be taken: whether the client is still connected is checked in this tick.
     if (!this.isWaiting(waiter) || this.isFinishing) return true;
-    const startUs = this.server.env.clock.monotonicUs();
     const words = blocks.only(args, at);
     const relaying = this.relay(waiter, words);
     const relayed = relaying && (await relaying);
     if (relayed === undefined && !this.isWaiting(waiter)) return true;
-    const reply = relayed === undefined ? await this.rows.runUncounted(client, words, waiter.beyond) : relayed;
+    const run = relayed ?? (await this.rows.runPart(client, words, waiter.beyond));
+    const { reply } = run;
     // A list or sorted set without elements does not exist, whereas a stream or time series usually does.
     this.noteQuiet(row, isNothing(reply) && isConsumed(blocks));
     if (isNothing(reply)) {
@@ -478,10 +494,9 @@ export class ClusterWaits implements SharedWaits {
       this.poll(row, retryMs.UPKEEP);
       return false;
     }
-    const workUs = this.server.env.clock.monotonicUs() - startUs;
-    const told = !isFirst && reply instanceof ErrorReply ? await this.toldOf(waiter, at, reply) : reply;
-    if (!this.handOut(waiter, told, workUs) && !(reply instanceof ErrorReply)) this.startPutBack(waiter, at, reply);
-    return true;
+    const told = !isFirst && reply instanceof ErrorReply ? joinedRun(await this.toldOf(waiter, at, reply), [run]) : run;
+    if (!this.handOut(waiter, told, row) && !(reply instanceof ErrorReply)) this.startPutBack(waiter, at, run);
+    return !run.written.some((key) => key.row === row && key.type === rowType.DELETED);
   }
 
   /** For a try that has found nothing, which does not tell a missing row from one without news. */
@@ -512,33 +527,9 @@ export class ClusterWaits implements SharedWaits {
     return this.blocked.table.waits(waiter) && waiter.client.connection.isOpen;
   }
 
-  private startPutBack(waiter: Waiter, at: number, taken: Reply): void {
+  private startPutBack(waiter: Waiter, at: number, taken: Run): void {
     this.pops++;
-    this.track(this.putBack(waiter, at, taken).finally(() => this.pops--));
-  }
-
-  /** Puts an element back whose client has gone. */
-  private async putBack(waiter: Waiter, at: number, taken: Reply): Promise<void> {
-    const { client, args, blocks } = waiter;
-    const words = blocks.undo?.(args, at, taken);
-    if (words === undefined) return;
-    const { log, timers } = this.server.env;
-    for (let tries = 0; tries < UNDO_TRIES; tries++) {
-      const reply = await this.rows.runUncounted(client, words);
-      if (!(reply instanceof ErrorReply)) return;
-      if (!isPassing(reply) || this.isFinishing) {
-        log.error('an element popped for a disconnected client may not have been pushed back', {
-          key: args.text(at),
-          reason: reply.message,
-        });
-        return;
-      }
-      await sleep(timers, UNDO_WAIT_MS);
-    }
-    log.error('failed to push back an element that was popped for a disconnected client', {
-      key: args.text(at),
-      tries: UNDO_TRIES,
-    });
+    this.track(putBack(this.rows, waiter, at, taken, () => this.isFinishing).finally(() => this.pops--));
   }
 
   // --- polls -------------------------------------------------------------------------------------------------------
@@ -568,15 +559,8 @@ export class ClusterWaits implements SharedWaits {
   }
 }
 
-/** Errors after which nothing has happened, and which may be gone at the next try. */
-const PASSING: ReadonlySet<string> = new Set([NO_QUORUM, UNREAD, OVERLOADED, NOT_JOINED, WRONG_TYPE]);
-
 function isOutage(reply: Reply | undefined): boolean {
   return reply instanceof ErrorReply && (reply.message === NO_QUORUM || reply.message === UNREAD);
-}
-
-function isPassing(reply: ErrorReply): boolean {
-  return PASSING.has(reply.message);
 }
 
 /** Returns the type that a reply of TYPE names, or undefined for any other reply. */

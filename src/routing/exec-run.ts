@@ -6,23 +6,26 @@ import { modifiedOf } from '../keyspace/state/given-rows.ts';
 import { type OwnRun, withRun } from '../repl/forwarding/own-runs.ts';
 import { slotOfRow, type RowName } from '../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
-import { isDelta, isLockedState } from '../keyspace/state/row-state.ts';
+import { isLockedState } from '../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import type { RowMark } from '../keyspace/rows/row.ts';
 import type { Client } from '../dispatch/client.ts';
 import { failureText, type Failure, OTHER_ROWS } from '../commands/errors-cluster.ts';
-import { encodeForward, outcomeOf } from './codecs/forward-codec.ts';
-import { NO_NOTES, type Note } from '../dispatch/pubsub/notify-events.ts';
-import { ErrorReply, ownBytes, type Reply } from '../commands/reply.ts';
+import { encodeForward, outcomeOnRow } from './codecs/forward-codec.ts';
+import { failedRun, type Ran } from '../dispatch/effects/run.ts';
+import { ByteReader } from '../util/byte-cursor.ts';
+import { needsOf } from './codecs/run-codec.ts';
+import { ownReplies } from './row-handler.ts';
 import type { RunDeps } from './client-command.ts';
-import { findOwnOutcome, type RowResult } from './own-outcome.ts';
+import { findOwnOutcome } from './own-outcome.ts';
 import type { ExecPart } from './exec-plan.ts';
 import { route } from './route.ts';
 
-/** One EXEC in flight. `ended` is called once, with the replies of its commands or with an error. */
+/** One EXEC in flight. `ended` is called once, with the runs of its commands or with an error. */
 export class ExecRun implements RowTask, ForwardTask {
   readonly elements = 'here';
   readonly recovery: 'row' | 'read';
+  needs: ForwardTask['needs'] = undefined;
   private readonly deps: RunDeps;
   private readonly client: Client;
   private readonly plan: ExecPart;
@@ -31,12 +34,10 @@ export class ExecRun implements RowTask, ForwardTask {
   /** The key's state, if the last attempt found the key locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
   private readonly deadlineMs: number;
-  private readonly ended: (reply: Reply) => void;
-  private reply: Reply = null;
+  private readonly ended: (ran: Ran) => void;
+  private ran: Ran = [];
   private modified: Version = ZERO_VERSION;
-  /** The keyspace notifications and other messages that the commands last produced, to be published on success. */
-  private notes: readonly Note[] = NO_NOTES;
-  private runs: OwnRun<RowResult> | undefined = undefined;
+  private runs: OwnRun<Ran> | undefined = undefined;
 
   constructor(options: {
     deps: RunDeps;
@@ -45,7 +46,7 @@ export class ExecRun implements RowTask, ForwardTask {
     row: RowName;
     onlyReads: boolean;
     deadlineMs: number;
-    ended(reply: Reply): void;
+    ended(ran: Ran): void;
   }) {
     this.deps = options.deps;
     this.client = options.client;
@@ -54,7 +55,7 @@ export class ExecRun implements RowTask, ForwardTask {
     this.recovery = options.onlyReads ? 'read' : 'row';
     this.marks = this.plan.rows.get(this.row) ?? [];
     this.deadlineMs = options.deadlineMs;
-    this.ended = (reply) => options.ended(reply);
+    this.ended = (ran) => options.ended(ran);
   }
 
   start(): void {
@@ -64,9 +65,11 @@ export class ExecRun implements RowTask, ForwardTask {
       this.runHere();
       return;
     }
+    this.needs = needsOf(deps.view, forwardTo);
     const payload = encodeForward({
       isResp3: this.client.protocol === 3,
       isExec: true,
+      isCompact: this.needs !== undefined,
       leftMs: this.deadlineMs - deps.coordinator.nowMs(),
       learner: deps.forwarder.learnerFor(slotOfRow(row)),
       row,
@@ -81,18 +84,13 @@ export class ExecRun implements RowTask, ForwardTask {
     const { calls } = this.plan;
     this.locked = isLockedState(state) ? state : undefined;
     if (this.locked !== undefined) return state;
-    let reply = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
-    let { state: after, notes } = handler;
+    let { ran, state: after } = handler.runAll(calls, this.marks, this.client, this.row, state, ballot);
     // This error makes the caller run the commands as a transaction.
     if (handler.watchedStreams.needsTransaction(this.row, state, after, ballot))
-      [reply, after, notes] = [new ErrorReply(OTHER_ROWS), state, NO_NOTES];
-    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
-    // ends. So such a reply is copied.
-    this.reply = isDelta(state) ? ownBytes(reply) : reply;
+      [ran, after] = [handler.dropped(OTHER_ROWS), state];
+    this.ran = ran;
     this.modified = modifiedOf(after);
-    this.notes = notes;
-    const result = { reply: this.reply, notes: this.notes };
-    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result });
+    this.runs = withRun(this.runs, { row: this.row, ballot, before: state, after, result: ran });
     return after;
   }
 
@@ -104,10 +102,8 @@ export class ExecRun implements RowTask, ForwardTask {
     const { locked } = this;
     if (outcome.kind === 'uncertain') void this.findOutcome();
     else if (outcome.kind !== 'done') this.failed(outcome.kind);
-    else if (locked === undefined) {
-      this.deps.handler.publish(this.notes);
-      this.succeed(this.modified, ownBytes(this.reply));
-    } else {
+    else if (locked === undefined) this.succeed(this.modified, ownReplies(this.ran));
+    else {
       const again = (): void => this.start();
       this.deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (reason) => this.failed(reason));
     }
@@ -118,10 +114,7 @@ export class ExecRun implements RowTask, ForwardTask {
     this.runs = undefined;
     if (outcome === 'again') this.start();
     else if (typeof outcome === 'string') this.failed(outcome);
-    else {
-      this.deps.handler.publish(outcome.result.notes);
-      this.succeed(outcome.modified, ownBytes(outcome.result.reply));
-    }
+    else this.succeed(outcome.modified, ownReplies(outcome.result));
   }
 
   runHere(): void {
@@ -129,21 +122,19 @@ export class ExecRun implements RowTask, ForwardTask {
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
-    const outcome = outcomeOf(payload, start, end);
-    if (outcome.kind !== 'done') {
-      this.failed(outcome.kind);
-      return;
-    }
-    if (outcome.messages !== undefined) this.deps.handler.publish(outcome.messages);
-    this.succeed(outcome.version, outcome.reply);
+    const from = new ByteReader(payload, start, end).compact(this.needs !== undefined);
+    const outcome = outcomeOnRow(from, { keys: [this.row], stats: this.deps.server.stats.commands }, true);
+    if (outcome.kind === 'done') this.succeed(outcome.version, outcome.result);
+    else this.failed(outcome.kind);
   }
 
   failed(reason: Failure): void {
-    this.ended(new ErrorReply(failureText(reason)));
+    this.ended(failedRun(failureText(reason)));
   }
 
-  private succeed(version: Version, reply: Reply): void {
-    this.deps.noteChange(this.client, this.row, version, false);
-    this.ended(reply);
+  private succeed(version: Version, ran: Ran): void {
+    this.deps.server.publisher.announce(ran);
+    this.client.cluster.noteWrite(this.row, version, false);
+    this.ended(ran);
   }
 }

@@ -23,7 +23,7 @@ import type { Answer, Arrival } from '../cluster/bus.ts';
 import type { ArrivedBatch } from '../cluster/bus-batch.ts';
 import { METHOD_FAILED } from '../cluster/bus-method.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
-import type { MemberId } from '../cluster/member.ts';
+import type { Publisher } from '../dispatch/effects/publisher.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import { decodeQuestion, QUESTION_FORMAT, type NotChosen, UNCERTAIN } from '../repl/coordinator/learner-reply.ts';
 import {
@@ -54,6 +54,7 @@ import type { NodeName } from '../cluster/swim-message.ts';
 
 export interface ForwardServerOptions {
   readonly handler: RowHandler;
+  readonly publisher: Publisher;
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;
   readonly coordinator: Coordinator;
@@ -65,11 +66,11 @@ export interface ForwardServerOptions {
   readonly table: CommandTable<ClientContext>;
   /** Whether this node knows a topology. */
   isMember(): boolean;
-  takesMessages(origin: MemberId): boolean;
 }
 
 export class ForwardServer implements ServedDeps {
   readonly handler: RowHandler;
+  readonly publisher: Publisher;
   readonly transactions: ClusterTransactions;
   readonly standIn: Client;
   readonly notChosen: NotChosen;
@@ -84,6 +85,7 @@ export class ForwardServer implements ServedDeps {
   constructor(options: ForwardServerOptions) {
     this.options = options;
     this.handler = options.handler;
+    this.publisher = options.publisher;
     this.transactions = options.transactions;
     this.standIn = options.standIn;
     this.forwarder = options.forwarder;
@@ -152,10 +154,6 @@ export class ForwardServer implements ServedDeps {
 
   postponement(): Uint8Array {
     return encodePostponed(this.options.coordinator.newestStamp);
-  }
-
-  takesMessages(origin: MemberId): boolean {
-    return this.options.takesMessages(origin);
   }
 
   submit(run: ForwardedChange): void {

@@ -6,12 +6,11 @@
  * - A request may have an id and an expiry, which are both HLC timestamps (repl/forwarding/tracked-request.ts). If such
  *   a request changes its key, the key gets a new modification version between the two. The origin can then find the
  *   write by that version if the answer is lost.
- * - If such a request changes nothing, the origin cannot find it and sends it again. So its messages travel with the
- *   answer, and the origin publishes those of the one answer that it uses.
+ * - If such a request changes nothing, the origin cannot find it and sends it again. That is safe, because the origin
+ *   publishes the effects of the one answer that it uses.
  */
 
 import type { MemberId } from '../cluster/member.ts';
-import { replyBytes } from '../commands/reply-size.ts';
 import { type DirectTask, onlyLearner } from '../repl/coordinator/row-tasks.ts';
 import { LearnerReply, type NotChosen } from '../repl/coordinator/learner-reply.ts';
 import { modifiedOf } from '../keyspace/state/given-rows.ts';
@@ -21,16 +20,17 @@ import { type OwnRun, withRun } from '../repl/forwarding/own-runs.ts';
 import type { RunReceipt } from '../repl/lineage/edge-recorder.ts';
 import { encodePostponed, mayRunAt, NOT_EXPIRED, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
-import { isDelta, isLockedState } from '../keyspace/state/row-state.ts';
+import { isLockedState } from '../keyspace/state/row-state.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
-import { equalVersions, type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
+import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { ClusterTransactions } from './cluster-transactions.ts';
-import { encodeForwardAnswer, messagesBytes, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
+import { encodeFailure, encodeForwardAnswer, NOT_BEGUN, type ForwardedRequest } from './codecs/forward-codec.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
-import { isPublication, NO_NOTES, type Note, type Publication } from '../dispatch/pubsub/notify-events.ts';
-import { areTraces } from '../dispatch/scripts/script-trace.ts';
-import { ErrorReply, ownBytes, type Reply } from '../commands/reply.ts';
+import { isPublication } from '../dispatch/pubsub/notify-events.ts';
+import { hasAnnouncements, type Publisher } from '../dispatch/effects/publisher.ts';
+import { type Ran, runsOf } from '../dispatch/effects/run.ts';
+import { ranBytes } from './codecs/run-codec.ts';
 import { IN_PARTS } from '../commands/errors-cluster.ts';
 import { MAX_CARRIED_BYTES } from '../cluster/frame.ts';
 import type { RowCommand, RowHandler } from './row-handler.ts';
@@ -42,6 +42,7 @@ const NO_RECEIPTS: readonly RunReceipt[] = [];
 /** What a forwarded write needs from the node. `ForwardServer` implements it. */
 export interface ServedDeps {
   readonly handler: RowHandler;
+  readonly publisher: Pick<Publisher, 'announce'>;
   readonly forwarder: Pick<Forwarder, 'outcomes'>;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
   /** The client object that handlers are given, because the real client is connected to another node. */
@@ -50,8 +51,6 @@ export interface ServedDeps {
   readonly notChosen: NotChosen;
   /** Returns the answer which says that the request was not run, and that the client's node should send it again. */
   postponement(): Uint8Array;
-  /** Whether that node publishes the messages in an answer. A node of an earlier release does not. */
-  takesMessages(origin: MemberId): boolean;
   /** Queues the write to be proposed by this node, for the first time or again. */
   submit(run: ForwardedChange): void;
   /** Called once, when the write has ended. */
@@ -59,7 +58,7 @@ export interface ServedDeps {
 }
 
 export interface ForwardedChangeOptions {
-  readonly request: Pick<ForwardedRequest, 'row' | 'isResp3' | 'isExec' | 'learner' | 'marks'>;
+  readonly request: Pick<ForwardedRequest, 'row' | 'isResp3' | 'isExec' | 'isCompact' | 'learner' | 'marks'>;
   /** The commands of the request. Without EXEC there is exactly one. */
   readonly calls: readonly RowCommand[];
   /** The client's deadline, on this node's monotonic clock. */
@@ -82,12 +81,9 @@ export class ForwardedChange implements DirectTask {
   private readonly deps: ServedDeps;
   /** The key's state, if the last attempt found the key locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
-  private reply: Reply = null;
+  /** The last run of the commands. */
+  private ran: Ran = [];
   private modified: Version = ZERO_VERSION;
-  /** The keyspace notifications and other messages that the handler's last run produced, to be published on success. */
-  private notes: readonly Note[] = NO_NOTES;
-  /** The messages of the last run that are left to the origin. They are not among `notes`. */
-  private messages: readonly Publication[] | undefined = undefined;
   /**
    * The result of a read that takes several ticks (long-read.ts), if the last attempt started one. Resolves to
    * undefined if the read fails.
@@ -100,8 +96,8 @@ export class ForwardedChange implements DirectTask {
   private isExpired = false;
   /** Whether any run of the handler has produced a new state for the row. */
   private hasChanged = false;
-  /** The runs that have changed the key and left something to publish. */
-  private runs: OwnRun<readonly Note[]> | undefined = undefined;
+  /** The runs that have changed the key and left something to announce. */
+  private runs: OwnRun<Ran> | undefined = undefined;
   /** Caches the encoded answer of the handler's last run. */
   private answer: Uint8Array | undefined = undefined;
 
@@ -126,7 +122,6 @@ export class ForwardedChange implements DirectTask {
     const { handler, standIn } = deps;
     this.asked.noteRun();
     this.answer = undefined;
-    this.messages = undefined;
     this.isExpired = this.tracked !== undefined && !mayRunAt(this.tracked, ballot.stamp);
     if (this.isExpired) return state;
     this.locked = isLockedState(state) ? state : undefined;
@@ -134,56 +129,36 @@ export class ForwardedChange implements DirectTask {
     standIn.protocol = this.request.isResp3 ? 3 : 2;
     this.long = this.mayReadInSlices ? this.readLong(state) : undefined;
     if (this.long !== undefined) return state;
-    const reply =
+    const { ran, state: changed } =
       single === undefined
         ? handler.runAll(this.calls, this.request.marks, standIn, row, state, ballot)
-        : handler.runOnRow(single, standIn.context, row, state, ballot);
-    const needsReceipt = this.tracked !== undefined && handler.state !== state;
-    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
-    const after = needsReceipt ? traceable(handler.state, ballot) : handler.state;
-    const modified = modifiedOf(after);
-    const leavesEdge = after !== state && equalVersions(modified, ballot);
-    const messages = leavesEdge ? undefined : this.messagesForOrigin(handler.notes);
-    const bytes = replyBytes(reply) + (messages === undefined ? 0 : messagesBytes(messages));
+        : handler.runOnRow(single, standIn, row, state, ballot);
+    const needsReceipt = this.tracked !== undefined && changed !== state;
+    const bytes = ranBytes(ran);
     if (needsReceipt ? bytes > MAX_RECEIPT_REPLY_BYTES : bytes > MAX_CARRIED_BYTES && handler.large.isOn) {
-      // The reply is too large for a receipt or a message. So change nothing, and answer with an error that makes the
+      // The answer is too large for a receipt or a message. So change nothing, and answer with an error that makes the
       // client's node run the command itself.
-      this.reply = new ErrorReply(IN_PARTS);
-      this.notes = NO_NOTES;
+      this.ran = handler.dropped(IN_PARTS);
       return state;
     }
-    // The reply may point to elements of a large collection in the engine's memory, which are valid only until the tick
-    // ends. So such a reply is copied.
-    this.reply = isDelta(state) ? ownBytes(reply) : reply;
+    // Even a watched stream needs a new version here, or the client's node could make the write a second time.
+    const after = needsReceipt ? traceable(changed, ballot) : changed;
+    this.ran = ran;
     this.hasChanged ||= after !== state;
-    this.modified = modified;
-    this.messages = messages;
-    this.notes = messages === undefined ? handler.notes : handler.notes.filter((note) => !isPublication(note));
-    if (this.notes.length > 0)
-      this.runs = withRun(this.runs, { row, ballot, before: state, after, result: this.notes });
+    this.modified = modifiedOf(after);
+    if (hasAnnouncements(ran, this.request.isCompact))
+      this.runs = withRun(this.runs, { row, ballot, before: state, after, result: ran });
     return after;
   }
 
-  private messagesForOrigin(notes: readonly Note[]): readonly Publication[] | undefined {
-    const { tracked, deps } = this;
-    const isLeft = tracked !== undefined && notes.some(isPublication) && deps.takesMessages(tracked.origin);
-    return isLeft ? notes.filter(isPublication) : undefined;
-  }
-
   receipts(): readonly RunReceipt[] {
-    const { tracked } = this;
-    if (tracked === undefined || !this.hasReply || this.messages !== undefined) return NO_RECEIPTS;
-    return [
-      {
-        origin: tracked.origin,
-        id: tracked.id,
-        answer: this.encodedAnswer(),
-        publishes: this.notes.some(isPublication),
-      },
-    ];
+    const { tracked, request, ran } = this;
+    if (tracked === undefined || !this.hasReply) return NO_RECEIPTS;
+    const publishes = !request.isCompact && runsOf(ran).some(({ notes }) => notes.some(isPublication));
+    return [{ origin: tracked.origin, id: tracked.id, answer: this.encodedAnswer(), publishes }];
   }
 
-  /** Whether the last attempt ran the handler to its end, so that `reply` holds its result. */
+  /** Whether the last attempt ran the handler to its end, so that `ran` holds its result. */
   private get hasReply(): boolean {
     return !this.isExpired && this.locked === undefined && this.long === undefined;
   }
@@ -199,7 +174,7 @@ export class ForwardedChange implements DirectTask {
     const states = new Map([[this.row, state]]);
     if (!handler.isLong(single, states)) return undefined;
     this.modified = modifiedOf(state);
-    this.notes = NO_NOTES;
+    this.ran = [];
     // If this read fails, `endLong` runs the command again within a single tick, and that run reports the error.
     return readInSlices(handler.server, single, standIn.context, states).catch(() => undefined);
   }
@@ -212,7 +187,7 @@ export class ForwardedChange implements DirectTask {
   private async endLong(long: Promise<LongRead | undefined>): Promise<void> {
     const read = await long;
     if (read?.isOfOneMoment === true) {
-      this.reply = read.reply;
+      this.ran = read.run;
       this.end(this.encodedAnswer());
       return;
     }
@@ -225,46 +200,46 @@ export class ForwardedChange implements DirectTask {
    * notifications, because they must be published before the client is answered.
    */
   tellLearner(version: Version, _learner: MemberId, home?: number): void {
-    if (this.hasReply && areTraces(this.notes)) this.asked.tellLearner(version, this.encodedAnswer, home);
+    if (this.hasReply && !hasAnnouncements(this.ran, this.request.isCompact))
+      this.asked.tellLearner(version, this.encodedAnswer, home);
   }
 
   private readonly encodedAnswer = (): Uint8Array =>
-    (this.answer ??= encodeForwardAnswer({
-      kind: 'done',
-      version: this.modified,
-      reply: this.reply,
-      messages: this.messages,
-    }));
+    (this.answer ??= encodeForwardAnswer(this.modified, this.ran, this.request.isCompact));
 
   done(outcome: ChangeOutcome<undefined>): void {
     const { deps, locked, long } = this;
-    if (outcome.kind === 'uncertain' && this.runs !== undefined) void this.publishIfApplied(this.runs);
+    if (outcome.kind === 'uncertain' && this.runs !== undefined) void this.announceIfApplied(this.runs);
     // If no run of the handler has changed the key, the request has had no effect even though the proposal's outcome is
     // uncertain. The client's node sends it again. If it were declined, it would make the next replica a rival proposer.
     if (outcome.kind === 'uncertain' && !this.hasChanged)
       this.end(this.tracked === undefined ? NOT_BEGUN : encodePostponed(NOT_EXPIRED));
-    else if (outcome.kind !== 'done') this.end(encodeForwardAnswer(outcome));
+    else if (outcome.kind !== 'done') this.end(encodeFailure(outcome));
     else if (this.isExpired) this.end(deps.postponement());
     else if (long !== undefined && locked === undefined) void this.endLong(long);
     else if (this.asked.isTold) {
       // The client's node already has an early reply. The handler may still have left lines for MONITOR to publish.
-      if (locked === undefined) deps.handler.publish(this.notes);
+      if (locked === undefined) this.announce(this.ran);
       deps.release();
     } else if (locked !== undefined) {
       const again = (): void => deps.submit(this);
       deps.transactions.whenUnlocked(this.row, locked, this.deadlineMs, again, (kind) => {
-        this.end(encodeForwardAnswer({ kind }));
+        this.end(encodeFailure({ kind }));
       });
     } else {
-      deps.handler.publish(this.notes);
+      this.announce(this.ran);
       this.end(this.encodedAnswer());
     }
   }
 
-  /** The client's node finds the reply by itself, but only this node has the write's messages. */
-  private async publishIfApplied(runs: OwnRun<readonly Note[]>): Promise<void> {
+  /** The client's node finds the answer by itself, but only this node has the write's events. */
+  private async announceIfApplied(runs: OwnRun<Ran>): Promise<void> {
     const outcome = await this.deps.forwarder.outcomes?.ofOwn(runs, this.deadlineMs);
-    if (typeof outcome === 'object') this.deps.handler.publish(outcome.result.result);
+    if (typeof outcome === 'object') this.announce(outcome.result.result);
+  }
+
+  private announce(ran: Ran): void {
+    this.deps.publisher.announce(ran, this.request.isCompact);
   }
 
   passOn(): void {

@@ -3,7 +3,7 @@
  * its own client had sent it. Numbers are big-endian.
  *
  * ```
- * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one`, 8 takes streams
+ * request   u8 format (5) | u8 flags: 1 RESP3, 2 reads only this key, 4 level `one`, 8 takes streams, 16 compact
  *           u32 length, the collection's row name | the command, as in codecs/forward-codec.ts
  * answer    as in codecs/forward-codec.ts; the version in "done" is the highest that the read has seen;
  *           with flag 8, which needs the feature `string-pieces`, the reply is wrapped as in remote-streams.ts
@@ -18,7 +18,6 @@
 import type { Answer } from '../cluster/bus.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../util/byte-cursor.ts';
 import { MAX_CARRIED_BYTES } from '../cluster/frame.ts';
-import { replyBytes } from '../commands/reply-size.ts';
 import type { ForwardFailure } from '../repl/forwarding/forward.ts';
 import { ONE, QUORUM } from '../repl/coordinator/level.ts';
 import { isRowName, type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
@@ -26,12 +25,13 @@ import { readFailureText, TOO_LONG_TO_SEND } from '../commands/errors-cluster.ts
 import {
   encodeForwardAnswer,
   type ForwardedCommand,
-  outcomeOf,
+  type ForwardedOutcome,
+  outcomeOnRow,
   readCommand,
   writeCommandTo,
 } from './codecs/forward-codec.ts';
-import { whenSettled } from '../dispatch/pending-reply.ts';
-import { ErrorReply, type Reply } from '../commands/reply.ts';
+import { failedRun, onlyRun, type Ran, type Run } from '../dispatch/effects/run.ts';
+import { needsOf, ranBytes } from './codecs/run-codec.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { Client } from '../dispatch/client.ts';
@@ -42,10 +42,11 @@ import type { Server } from '../dispatch/server-state.ts';
 /** The first byte of a forwarded read. */
 export const READ_FORMAT = 5;
 
-const flag = { RESP3: 1, ALONE: 2, ONE: 4, STREAMS: 8 } as const;
+const flag = { RESP3: 1, ALONE: 2, ONE: 4, STREAMS: 8, COMPACT: 16 } as const;
 
 export interface ForwardedRead {
   readonly isResp3: boolean;
+  readonly isCompact: boolean;
   /** Whether the command reads no key other than `row`. */
   readonly isAlone: boolean;
   /** Whether any replica's copy may answer the read, because its consistency level is `one` or `available`. */
@@ -59,10 +60,11 @@ export interface ForwardedRead {
   readonly command: ForwardedCommand;
 }
 
-function encodeForwardedRead({ isResp3, isAlone, takesAnyCopy, mayStream, row, command }: ForwardedRead): Uint8Array {
-  const out = new ByteWriter();
+function encodeForwardedRead(read: ForwardedRead): Uint8Array {
+  const { isResp3, isCompact, isAlone, takesAnyCopy, mayStream, row, command } = read;
+  const out = new ByteWriter().compact(isCompact);
   const flags = (isResp3 ? flag.RESP3 : 0) | (isAlone ? flag.ALONE : 0) | (takesAnyCopy ? flag.ONE : 0);
-  out.u8(READ_FORMAT).u8(flags | (mayStream ? flag.STREAMS : 0));
+  out.u8(READ_FORMAT).u8(flags | (mayStream ? flag.STREAMS : 0) | (isCompact ? flag.COMPACT : 0));
   out.name(row);
   writeCommandTo(out, command);
   return out.finish();
@@ -76,15 +78,15 @@ function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
   const from = new ByteReader(payload);
   if (from.u8() !== READ_FORMAT) throw new DamagedError('forwarded read has an unknown format');
   const flags = from.u8();
-  if (flags > (flag.RESP3 | flag.ALONE | flag.ONE | flag.STREAMS))
-    throw new DamagedError('forwarded read has unknown flags');
-  const row = from.name();
+  if (flags >= 2 * flag.COMPACT) throw new DamagedError('forwarded read has unknown flags');
+  const row = from.compact((flags & flag.COMPACT) !== 0).name();
   if (!isRowName(row)) throw new DamagedError('forwarded read has an invalid key');
   const command = readCommand(from, payload);
   from.finish();
   const has = (one: number): boolean => (flags & one) !== 0;
   return {
     isResp3: has(flag.RESP3),
+    isCompact: from.isCompact,
     isAlone: has(flag.ALONE),
     takesAnyCopy: has(flag.ONE),
     mayStream: has(flag.STREAMS),
@@ -96,12 +98,12 @@ function decodeForwardedRead(payload: Uint8Array): ForwardedRead {
 export class ForwardedReads {
   private readonly runs: SeveralRowsDeps;
   private readonly server: Server;
-  private readonly readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>;
+  private readonly readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Run>;
 
   constructor(
     runs: SeveralRowsDeps,
     server: Server,
-    readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Reply>,
+    readSeveral: (client: Client, call: RowCommand, mayStream: boolean) => Promise<Run>,
   ) {
     this.runs = runs;
     this.server = server;
@@ -112,35 +114,40 @@ export class ForwardedReads {
   async forward(
     client: Client,
     command: ForwardedCommand,
-    read: Omit<ForwardedRead, 'isResp3' | 'command'>,
+    read: Omit<ForwardedRead, 'isResp3' | 'isCompact' | 'command'>,
     deadlineMs: number,
-  ): Promise<Reply | undefined> {
-    const { coordinator, forwarder, handler, streams, self } = this.runs;
+  ): Promise<Run | undefined> {
+    const { coordinator, forwarder, handler, streams, self, view } = this.runs;
     const { row, isAlone, takesAnyCopy } = read;
     const mayStream = read.mayStream && handler.large.isOn;
-    const payload = encodeForwardedRead({ ...read, isResp3: client.protocol === 3, mayStream, command });
+    const context = { keys: [row], stats: this.server.stats.commands };
     for (;;) {
       const target = forwarder.coordinatorOf(slotOfRow(row));
       if (target === self) return undefined;
-      const outcome = await new Promise<ReturnType<typeof outcomeOf> | { kind: ForwardFailure } | undefined>(
-        (resolve) => {
-          const task = {
-            answered: (bytes: Uint8Array, start: number, end: number) => resolve(outcomeOf(bytes, start, end)),
-            runHere: () => resolve(undefined),
-            failed: (kind: ForwardFailure) => resolve({ kind }),
-          };
-          forwarder.forward(target, row, payload, task, deadlineMs);
-        },
-      );
+      const needs = needsOf(view, target);
+      const isCompact = needs !== undefined;
+      const payload = encodeForwardedRead({ ...read, isResp3: client.protocol === 3, isCompact, mayStream, command });
+      const outcome = await new Promise<ForwardedOutcome<Ran> | { kind: ForwardFailure } | undefined>((resolve) => {
+        const task = {
+          needs,
+          answered: (bytes: Uint8Array, start: number, end: number) =>
+            resolve(outcomeOnRow(new ByteReader(bytes, start, end).compact(isCompact), context, false)),
+          runHere: () => resolve(undefined),
+          failed: (kind: ForwardFailure) => resolve({ kind }),
+        };
+        forwarder.forward(target, row, payload, task, deadlineMs);
+      });
       if (outcome === undefined) return undefined;
       if (outcome.kind === 'done') {
         if (isAlone) client.cluster.noteRead(row, outcome.version, takesAnyCopy);
         else client.cluster.noteSeen(outcome.version);
-        return mayStream ? streams.restore(outcome.reply) : outcome.reply;
+        const run = onlyRun(outcome.result);
+        if (mayStream) run.reply = streams.restore(run.reply);
+        return run;
       }
       // A read is safe to repeat, so an uncertain one is retried until the deadline.
       const isLast = outcome.kind !== 'uncertain' || coordinator.nowMs() >= deadlineMs;
-      if (isLast) return new ErrorReply(readFailureText(outcome.kind));
+      if (isLast) return failedRun(readFailureText(outcome.kind));
     }
   }
 
@@ -151,26 +158,27 @@ export class ForwardedReads {
     answer: Answer,
   ): void {
     const read = decodeForwardedRead(payload);
-    const { isResp3, isAlone, mayStream, command } = read;
+    const { isResp3, isCompact, isAlone, mayStream, command } = read;
     const [call] = resolve([command]) ?? [];
     if (call === undefined || call.command.access !== 'read')
       throw new DamagedError('forwarded read is not a read command that this node knows');
     const standIn = standInFor(this.server, { isResp3, database: call.database });
     const made = isAlone ? this.readAlone(standIn, call, read) : this.readSeveral(standIn, call, mayStream);
-    void made.then((told) => {
-      const isTooLong = replyBytes([told]) > MAX_CARRIED_BYTES;
-      if (isTooLong) discardStreams(told);
-      const reply = isTooLong ? new ErrorReply(TOO_LONG_TO_SEND) : mayStream ? this.runs.streams.keep(told) : told;
-      answer(encodeForwardAnswer({ kind: 'done', version: standIn.cluster.session.highest, reply }));
+    void made.then((run) => {
+      const isTooLong = ranBytes(run) > MAX_CARRIED_BYTES;
+      if (isTooLong) discardStreams(run.reply);
+      else if (mayStream) run.reply = this.runs.streams.keep(run.reply);
+      const told = isTooLong ? failedRun(TOO_LONG_TO_SEND) : run;
+      answer(encodeForwardAnswer(standIn.cluster.session.highest, told, isCompact));
     });
   }
 
-  private readAlone(client: Client, call: RowCommand, { row, takesAnyCopy, mayStream }: ForwardedRead): Promise<Reply> {
+  private readAlone(client: Client, call: RowCommand, { row, takesAnyCopy, mayStream }: ForwardedRead): Promise<Run> {
     const run = this.runs.part(client, call.command, call.args, row);
     run.level = takesAnyCopy ? ONE : QUORUM;
     run.mayBeLong = true;
     run.mayStream = mayStream;
     run.read();
-    return whenSettled(run);
+    return run.whenEnded();
   }
 }

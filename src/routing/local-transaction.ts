@@ -7,12 +7,12 @@ import type { RowLock } from '../keyspace/state/row-lock.ts';
 import type { States } from '../repl/transactions/row-locking.ts';
 import type { Writes } from '../repl/transactions/row-op.ts';
 import type { Lacking, TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
-import type { Reply } from '../commands/reply.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import type { Client } from '../dispatch/client.ts';
-import { NO_NOTES, type Note } from '../dispatch/pubsub/notify-events.ts';
+import { hasAnnouncements } from '../dispatch/effects/publisher.ts';
+import { type Ran, runsOf } from '../dispatch/effects/run.ts';
 import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
-import { areTraces } from '../dispatch/scripts/script-trace.ts';
+import { forEachCommand } from './codecs/run-codec.ts';
 import type { RunDeps } from './client-command.ts';
 import { fitsInAnswer, type MarkedRows, type TransactionReply } from './codecs/transaction-codec.ts';
 import type { RowCommand } from './row-handler.ts';
@@ -27,12 +27,11 @@ import { isScript } from './cluster-plan.ts';
 
 /** The result of running the transaction's commands once. */
 interface Produced {
-  readonly replies: readonly Reply[];
+  readonly ran: Ran;
   readonly changed: Writes;
-  readonly notes: readonly Note[];
 }
 
-const NOTHING: Produced = { replies: [], changed: new Map(), notes: NO_NOTES };
+const NOTHING: Produced = { ran: [], changed: new Map() };
 
 /** After so many runs that have each needed further keys, those in the answers to a script's queries are locked ahead. */
 const MAX_DISCOVERIES = 3;
@@ -75,12 +74,13 @@ export class LocalTransaction {
     this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
   }
 
-  /** Returns the replies from the last execution of the commands, and the written keys with their versions. */
+  /** Returns the last runs of the commands, and the written keys with their versions. */
   reply(): TransactionReply {
-    const { replies, changed } = this.last;
+    const { ran, changed } = this.last;
+    const { told, calls } = this.options;
     const written = new Map<RowName, Version>();
     for (const row of changed.keys()) written.set(row, this.versions.get(row) ?? ZERO_VERSION);
-    return { reply: replies, written };
+    return { ran: told?.isCompact === false ? forEachCommand(ran, calls.length) : ran, written };
   }
 
   /** Runs the transaction on these keys, and retries an uncertain attempt that has written nothing. */
@@ -89,7 +89,7 @@ export class LocalTransaction {
     try {
       return (outcome = await this.settle(rows));
     } finally {
-      if (outcome !== 'committed') discardStreams(this.last.replies);
+      if (outcome !== 'committed') this.dropLast();
     }
   }
 
@@ -117,7 +117,9 @@ export class LocalTransaction {
       lacked,
       isLeased,
       inParts: this.transfers,
-      mayEndAsRead: seemsToRead ? () => told?.isTracked !== true || areTraces(this.last.notes) : undefined,
+      mayEndAsRead: seemsToRead
+        ? () => told?.isTracked !== true || !hasAnnouncements(this.last.ran, told.isCompact)
+        : undefined,
       hasExpired: () => told?.mayRun() === false,
       takesLocks: () => {
         if (told !== undefined) told.usesLocks = true;
@@ -131,30 +133,34 @@ export class LocalTransaction {
   private body(states: States, guess: Guess, cells?: GivenCells): Writes | Lacking {
     const { deps, roaming, client, calls, told, isOptional } = this.options;
     const { handler } = deps;
-    discardStreams(this.last.replies);
-    this.last = NOTHING;
+    this.dropLast();
     if (told?.mayRun() === false) return NOTHING.changed;
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
     const longWork = transfers?.longWork;
-    const ran = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, longWork, isOptional });
+    const made = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, longWork, isOptional });
     // The writes of such a run only show the next transactions of its batch which elements they will need.
-    if (cells?.isIncomplete === true) return 'writes' in ran ? ran.writes : ran;
+    if (cells?.isIncomplete === true) return 'writes' in made ? made.writes : made;
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (this.seemsToRead && handler.hasStaged)
       for (const call of calls) if (isScript(call.command)) deps.traits.noteWriter(call);
     if (client.wholeAnswers !== undefined && handler.given.hasGuessed && ++this.discoveries > MAX_DISCOVERIES) {
       const missed = this.likelyRows(states);
-      if ('writes' in ran && missed.size > 0) return { missed };
+      if ('writes' in made && missed.size > 0) return { missed };
     }
-    if (!('writes' in ran)) return ran;
-    if (transfers !== undefined) transfers.uploads = ran.uploads;
+    if (!('writes' in made)) return made;
+    if (transfers !== undefined) transfers.uploads = made.uploads;
     if (told !== undefined)
-      told.isTooLong = !fitsInAnswer(ran.replies, ran.writes.keys(), told.isTracked && ran.writes.size > 0);
-    if (told?.isTooLong !== true) this.last = { replies: ran.replies, changed: ran.writes, notes: handler.notes };
+      told.isTooLong = !fitsInAnswer(made.ran, made.writes.keys(), told.isTracked && made.writes.size > 0);
+    if (told?.isTooLong !== true) this.last = { ran: made.ran, changed: made.writes };
     this.hasWritten ||= this.last.changed.size > 0;
     return this.last.changed;
+  }
+
+  private dropLast(): void {
+    for (const { reply } of runsOf(this.last.ran)) discardStreams(reply);
+    this.last = NOTHING;
   }
 
   /** A script that fails on a key which is guessed to be absent would otherwise discover one key in each run. */
@@ -173,11 +179,11 @@ export class LocalTransaction {
   }
 
   /**
-   * Asks the client's node whether a forwarded transaction may commit. A transaction that writes and publishes nothing
+   * Asks the client's node whether a forwarded transaction may commit. A transaction that writes and announces nothing
    * is safe to repeat, so it may commit without asking.
    */
   private async mayCommit(told: ServedTransaction, lock: RowLock): Promise<boolean> {
-    const { changed, notes } = this.last;
-    return (changed.size === 0 && areTraces(notes)) || (await told.mayCommit(lock, this.reply()));
+    const { changed, ran } = this.last;
+    return (changed.size === 0 && !hasAnnouncements(ran, told.isCompact)) || (await told.mayCommit(lock, this.reply()));
   }
 }

@@ -11,16 +11,15 @@
 import { GivenRows } from '../keyspace/state/given-rows.ts';
 import { View } from '../keyspace/rows/view.ts';
 import type { AnyCommand, ClientContext } from '../dispatch/client.ts';
-import type { Reply } from '../commands/reply.ts';
+import { countLookups } from '../dispatch/effects/collector.ts';
+import { Run } from '../dispatch/effects/run.ts';
 import type { HandlingServer, RowCommand, States } from './row-handler.ts';
 import { asFault, checkReply } from '../dispatch/handler-faults.ts';
 import { overTicks } from '../commands/sliced.ts';
 
 export interface LongRead {
-  /** The reply, which refers to no shared memory. */
-  readonly reply: Reply;
-  /** The read's view, which lists the keys that were looked up, for the hit and miss statistics. */
-  readonly view: View;
+  /** Its reply refers to no shared memory. Its time includes work for other clients, as on a standalone node. */
+  readonly run: Run;
   /**
    * Whether the whole read saw the store as it was in the read's first tick. If not, the key may have changed
    * meanwhile.
@@ -46,13 +45,17 @@ export async function readInSlices(
   view.begin(call.database, env.clock.wallMs());
   view.mayStream = call.mayStream === true;
   const runSliced = call.command.runSliced as NonNullable<AnyCommand['runSliced']>;
+  const startUs = env.clock.monotonicUs();
   try {
     const slices = runSliced(view, call.args.copy(), context);
     const first = slices.next();
     const { sequenceSeen } = view;
     const reply = first.done === true ? first.value : await overTicks(slices, first.value, env.timers);
     checkReply(reply);
-    return { reply, view, isOfOneMoment: view.sequenceSeen === sequenceSeen };
+    const run = new Run(reply);
+    countLookups(run, view, call.command);
+    run.workUs = env.clock.monotonicUs() - startUs;
+    return { run, isOfOneMoment: view.sequenceSeen === sequenceSeen };
   } catch (thrown) {
     throw asFault(thrown, call.command.name, env.log);
   }

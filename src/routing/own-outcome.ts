@@ -1,16 +1,8 @@
 /** Resolves the uncertain outcome of a write that this node has proposed itself (repl/forwarding/own-runs.ts). */
 
-import type { Reply } from '../commands/reply.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../repl/forwarding/forward.ts';
 import type { OwnRun } from '../repl/forwarding/own-runs.ts';
-import type { Note } from '../dispatch/pubsub/notify-events.ts';
-
-/** The result of running a command on one key. */
-export interface RowResult {
-  readonly reply: Reply;
-  readonly notes: readonly Note[];
-}
 
 /**
  * Finds out which execution of a write's handler, among `runs`, took effect, and returns it. If none did, returns

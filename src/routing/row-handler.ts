@@ -2,11 +2,12 @@
  * Runs command handlers on given states instead of the local store. A write runs on the state that its proposal builds
  * on, and a read on the state that the replicas have returned.
  *
- * Invariant: handlers are synchronous, so all share one view. Each run replaces the view's contents.
+ * Invariants:
+ * - Handlers are synchronous, so all share one view. `begin` replaces the view's contents.
+ * - Commands that cannot take effect are dropped together with all their effects, by `dropped`.
  */
 
 import { retryMs } from '../background/retry.ts';
-import { pushAll } from '../util/arrays.ts';
 import { copyInto } from '../util/bytes.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
 import { EngineError, isCorruption } from '../engine/engine-error.ts';
@@ -32,17 +33,16 @@ import { isRowChanged, type Row, type RowMark } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
 import { AskingForParts, type LockedWork } from './long-work.ts';
 import { traceable } from '../repl/lineage/traceable.ts';
-import type { AnyCommand, Client, ClientContext } from '../dispatch/client.ts';
+import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { Following } from '../dispatch/following.ts';
 import { asFault, checkArguments, checkReply, HandlerFault } from '../dispatch/handler-faults.ts';
-import type { CommandObserver } from '../dispatch/observe/observer.ts';
+import type { Collector } from '../dispatch/effects/collector.ts';
+import { type Ran, Run, runsOf } from '../dispatch/effects/run.ts';
 import { CommandError } from '../commands/errors.ts';
-import { DAMAGED_ROW, IN_PARTS, NO_QUORUM, NOT_WHOLE, notAtomic, OTHER_ROWS } from '../commands/errors-cluster.ts';
+import { DAMAGED_ROW, IN_PARTS, NO_QUORUM, NOT_WHOLE, OTHER_ROWS } from '../commands/errors-cluster.ts';
 import { ErrorReply, NULL_ARRAY, OK, ownBytes, type Reply } from '../commands/reply.ts';
-import { NO_NOTES, type Note } from '../dispatch/pubsub/notify-events.ts';
 import { expiredNote, type NotifyFeed } from '../dispatch/pubsub/notify-feed.ts';
 import { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
-import { inOneGo } from '../commands/sliced.ts';
 import { hasStreams, StreamedBulk } from '../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './value-transfers.ts';
@@ -66,10 +66,16 @@ export type States = ReadonlyMap<RowName, Uint8Array | undefined>;
 
 /** What the commands of a transaction have produced. */
 export interface RanRows {
-  readonly replies: readonly Reply[];
+  readonly ran: Ran;
   readonly writes: Writes;
   /** The new values that are too large for one message, and must be uploaded to their replicas (large-values.ts). */
   readonly uploads: ReadonlyMap<RowName, Upload>;
+}
+
+/** The same for commands on one key. `state` is the one that they were given if they have changed nothing. */
+export interface RanOnRow<R extends Ran> {
+  readonly ran: R;
+  readonly state: Uint8Array | undefined;
 }
 
 /** How the commands of a transaction run. */
@@ -85,7 +91,7 @@ export interface RowsOptions {
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
   /** It is set together with `fetch`. */
   readonly longWork?: LockedWork | undefined;
-  /** If set, all commands get the error IN_PARTS unless each has run just as it would alone. */
+  /** If set, the commands end with the error IN_PARTS unless each has run just as it would alone. */
   readonly isOptional?: boolean;
   /** The client of each command, if they are not all of one. */
   readonly clients?: readonly Client[] | undefined;
@@ -119,13 +125,15 @@ export function errorOf(thrown: unknown): ErrorReply | undefined {
   return thrown instanceof DamagedError ? new ErrorReply(DAMAGED_ROW) : undefined;
 }
 
-/** Returns the state that `SET key value` produces, without options or policies (see `RowHandler.isPlainSet`). */
-export function plainState({ bytes, starts, ends }: Args, modified: Version): Uint8Array {
+/** Runs a plain SET (see `RowHandler.isPlainSet`) without the view, because it is by far the most frequent write. */
+function runPlainSet({ bytes, starts, ends }: Args, modified: Version): RanOnRow<Run> {
   const start = starts[2] as number;
   const end = ends[2] as number;
   const state = newRowState({ type: rowType.STRING, expiresAtMs: 0, modified }, end - start);
   copyInto(state, state.length - (end - start), bytes, start, end);
-  return state;
+  const ran = new Run(OK);
+  ran.changes = 1;
+  return { ran, state };
 }
 
 /** The parts of the server that `RowHandler` needs. */
@@ -134,7 +142,7 @@ export interface HandlingServer {
   readonly keyspace: Keyspace;
   readonly notify: NotifyFeed;
   readonly following: Following;
-  readonly observer: Pick<CommandObserver, 'worked'>;
+  readonly collector: Collector;
 }
 
 export class RowHandler {
@@ -144,15 +152,8 @@ export class RowHandler {
   readonly watchedStreams: WatchedStreams;
   /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
-  /** The key's new state, after `runOnRow` or `runAll` has been called with a ballot. */
-  state: Uint8Array | undefined = undefined;
   private readonly policies: RowPolicies;
   private readonly asksForParts: AskingForParts;
-  /**
-   * The keyspace notifications and other messages that commands have produced since `begin`. They are published once
-   * the commands have taken effect.
-   */
-  notes: readonly Note[] = NO_NOTES;
   /**
    * Whether the last command threw an exception, in which case its changes are discarded. It stays false for a script
    * that writes and then returns an error.
@@ -163,8 +164,9 @@ export class RowHandler {
    * then discarded, and this error is the reply.
    */
   private fault: ErrorReply | undefined = undefined;
-  /** The total size of all replies since `begin`. */
+  /** The total size of all replies since `begin`, and the time that their handlers took. */
   private replyBytes = 0;
+  private workUs = 0;
   readonly server: HandlingServer;
 
   /** `copyThreshold` returns the value of `cluster-copy-threshold`. */
@@ -184,11 +186,6 @@ export class RowHandler {
     this.server = server;
   }
 
-  /** Publishes the notifications of a run that has taken effect. */
-  publish(notes: readonly Note[]): void {
-    if (notes.length > 0) this.server.notify.publish(notes);
-  }
-
   /** Whether the last run found an expired key that has to be deleted. */
   get metExpired(): boolean {
     if (this.server.following.isOn) return false;
@@ -199,14 +196,9 @@ export class RowHandler {
 
   /** Whether the commands since `begin` have changed a key. */
   get hasStaged(): boolean {
-    return this.stagedRows > 0;
-  }
-
-  get stagedRows(): number {
     const { rows, rowCount } = this.view;
-    let staged = 0;
-    for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).dirty) staged++;
-    return staged;
+    for (let i = 0; i < rowCount; i++) if ((rows[i] as Row).dirty) return true;
+    return false;
   }
 
   /** Whether unrelated commands may share a view. Policies, links and some notifications are applied only at its end. */
@@ -217,36 +209,49 @@ export class RowHandler {
 
   /**
    * Resets the view for a new run of one or more commands. The caller then puts the keys' states into `given`, and
-   * calls `reply` for each command.
+   * calls `run` for each command.
    */
   begin(database: number, mayStream = false): void {
     this.given.clear();
     this.wanted = undefined;
     this.asksForParts.hasAsked = false;
-    this.notes = NO_NOTES;
     this.fault = undefined;
-    this.replyBytes = 0;
+    this.replyBytes = this.workUs = 0;
     budget.begin();
     this.view.begin(database, this.server.env.clock.wallMs());
     this.view.mayStream = mayStream;
   }
 
   /** Runs the handler on the given rows. Errors are returned as replies. Missing rows are listed in `given.missed`. */
-  reply(command: AnyCommand, args: Args, context: ClientContext): Reply {
-    const { notify, following } = this.server;
-    this.view.expiryMs = following.expiryMs(context.client, command, this.view.nowMs);
-    // An earlier command that was aborted by an exception may have left notifications behind.
-    notify.clear();
-    const before = notify.isActive ? notify.mark(this.view) : undefined;
-    const reply = this.replyOf(command, args, context);
-    if (before !== undefined) notify.collect(this.view, command, args, before);
-    const told = notify.take();
-    const { notes } = this;
-    // Drop the notifications if the commands' changes are discarded, or if the commands will run again with more data.
-    if (this.given.missed !== undefined || this.wanted !== undefined || this.fault !== undefined) this.notes = NO_NOTES;
-    else if (notes.length > 0) pushAll(notes as Note[], told);
-    else if (told.length > 0) this.notes = told;
-    return reply;
+  run(call: RowCommand, client: Client): Run {
+    const { view } = this;
+    const { following, env } = this.server;
+    const run = new Run();
+    const startUs = env.clock.monotonicUs();
+    view.database = call.database;
+    view.expiryMs = following.expiryMs(client, call.command, view.nowMs);
+    run.reply = this.replyOf(run, call, client);
+    this.workUs += run.workUs = env.clock.monotonicUs() - startUs;
+    return this.fault === undefined ? run : this.dropped(this.fault);
+  }
+
+  /** Like `run`, for the commands of an EXEC. */
+  runEach(calls: readonly RowCommand[], client: Client): Ran {
+    const runs: Run[] = [];
+    for (const call of calls) {
+      const run = this.run(call, client);
+      if (this.fault !== undefined) return run;
+      runs.push(run);
+    }
+    return runs;
+  }
+
+  /** Takes the place of all runs since `begin`. Only their time is left, for the slow log. */
+  dropped(error: ErrorReply | string): Run {
+    this.view.closeStreams();
+    const run = new Run(typeof error === 'string' ? new ErrorReply(error) : error);
+    run.workUs = this.workUs;
+    return run;
   }
 
   /** Whether the read visits so many elements that it should run over several ticks (long-read.ts). Throws `Miss`. */
@@ -270,12 +275,12 @@ export class RowHandler {
     }
   }
 
-  private replyOf(command: AnyCommand, args: Args, context: ClientContext): Reply {
+  private replyOf(run: Run, { command, args }: RowCommand, { context }: Client): Reply {
     this.threw = false;
     budget.isOn = true;
     try {
       checkArguments(args);
-      const reply = this.runHandler(command, args, context);
+      const reply = this.server.collector.run(run, this.view, command, args, context, 'queues') as Reply;
       this.replyBytes = checkReply(reply, this.replyBytes);
       return reply;
     } catch (thrown) {
@@ -302,12 +307,6 @@ export class RowHandler {
     return this.given.cells?.isIncomplete === true && !(thrown instanceof Miss);
   }
 
-  private runHandler(command: AnyCommand, args: Args, context: ClientContext): Reply {
-    if (command.run !== undefined) return command.run(this.view, args, context) as Reply;
-    const slices = command.runSliced?.(this.view, args, context);
-    return slices === undefined ? new ErrorReply(notAtomic(command.name)) : inOneGo(slices);
-  }
-
   /**
    * Handles an exception from a handler. For an unexpected exception, discards the changes of all commands since
    * `begin` and returns an error reply. An expected exception, such as `Miss`, is thrown again.
@@ -315,7 +314,6 @@ export class RowHandler {
   private abandon(thrown: unknown, command: string): ErrorReply {
     const fault = asFault(thrown, command, this.server.env.log);
     if (!(fault instanceof HandlerFault)) throw thrown;
-    this.notes = NO_NOTES;
     return (this.fault = fault.reply);
   }
 
@@ -324,21 +322,21 @@ export class RowHandler {
   }
 
   /**
-   * Runs one command on one row. If `ballot` is given, the row's new state is left in `this.state`. `isEventual` marks
-   * an eventual write, which is not turned into an upload as long as it fits into one message.
+   * Runs one command on one row, as a write if `ballot` is given. `isEventual` marks an eventual write, which is not
+   * turned into an upload as long as it fits into one message.
    *
    * The state of a large collection may be a delta against this node's copy (keyspace/state/row-delta.ts). The call may
    * then throw `Miss`, and the caller must repeat it once the data is loaded.
    */
   runOnRow(
     call: RowCommand,
-    context: ClientContext,
+    client: Client,
     row: RowName,
     state: Uint8Array | undefined,
     ballot?: Version,
     isEventual = false,
-  ): Reply {
-    if (ballot !== undefined && this.isPlainSet(call)) return this.runPlainSet(call.args, ballot);
+  ): RanOnRow<Run> {
+    if (ballot !== undefined && this.isPlainSet(call)) return runPlainSet(call.args, ballot);
     const mayStream =
       ballot === undefined
         ? call.mayStream === true
@@ -349,15 +347,19 @@ export class RowHandler {
     this.given.cells = call.cells;
     this.given.give(row, state);
     this.allowLongWork(call);
-    const reply = this.reply(call.command, call.args, context);
-    this.state = state;
-    if (this.needsParts) return this.inParts();
-    if (this.wanted !== undefined) return new ErrorReply(OTHER_ROWS);
-    if (ballot === undefined || this.threw) return reply;
-    if (!(reply instanceof StreamedBulk)) return this.become(row, state, ballot, reply, isEventual);
+    const ran = this.run(call, client);
     // The reply of a proposal may be kept or sent to another node, which a stream cannot be.
-    reply.close();
-    return this.inParts();
+    const error = this.obstacle() ?? (ballot !== undefined && ran.reply instanceof StreamedBulk ? IN_PARTS : undefined);
+    if (error !== undefined) return { ran: this.dropped(error), state };
+    if (this.threw) ran.dropChanges();
+    return ballot === undefined || this.threw ? { ran, state } : this.become(row, state, ballot, ran, isEventual);
+  }
+
+  /** Returns the error that drops commands on one key, if there is one. */
+  private obstacle(): ErrorReply | string | undefined {
+    if (this.fault !== undefined) return this.fault;
+    if (this.needsParts) return IN_PARTS;
+    return this.wanted !== undefined || this.given.missed !== undefined ? OTHER_ROWS : undefined;
   }
 
   private allowLongWork({ command }: RowCommand, longWork?: LockedWork): void {
@@ -375,11 +377,6 @@ export class RowHandler {
     return this.asksForParts.hasAsked;
   }
 
-  private inParts(): ErrorReply {
-    this.notes = NO_NOTES;
-    return new ErrorReply(IN_PARTS);
-  }
-
   /**
    * Whether the command is a SET whose new state depends only on its arguments: no options, policies or notifications.
    */
@@ -388,45 +385,33 @@ export class RowHandler {
     return isPlainKey(this.server, !this.policies.shapesWrites, args);
   }
 
-  /** Runs a plain SET without the view, because it is by far the most frequent write. */
-  private runPlainSet(args: Args, modified: Version): Reply {
-    this.state = plainState(args, modified);
-    this.wanted = undefined;
-    this.notes = NO_NOTES;
-    return OK;
-  }
-
-  /** Applies the staged changes to `state`. Returns the reply, or an error if the new state cannot be built or sent. */
-  private become(
+  /** Applies the staged changes to `state`, or drops the commands if the new state cannot be built or sent. */
+  private become<R extends Ran>(
     row: RowName,
     state: Uint8Array | undefined,
     ballot: Version,
-    reply: Reply,
+    ran: R,
     isEventual = false,
-  ): Reply {
+  ): RanOnRow<R | Run> {
     const large = this.sealLinkedRows() ?? this.large.toUpload(this.view, this.given, isEventual);
-    if (large instanceof ErrorReply || large.length > 0) {
-      this.notes = NO_NOTES;
-      return large instanceof ErrorReply ? large : new ErrorReply(IN_PARTS);
-    }
+    if (large instanceof ErrorReply) return { ran: this.dropped(large), state };
+    if (large.length > 0) return { ran: this.dropped(IN_PARTS), state };
     let after: Uint8Array | undefined;
     try {
-      after = this.after(row, state, ballot);
+      after = this.after(row, state, ballot, ran);
     } catch (thrown) {
-      if (isWithoutStamps(thrown)) return new ErrorReply(NO_QUORUM);
+      if (isWithoutStamps(thrown)) return { ran: this.dropped(NO_QUORUM), state };
       throw thrown;
     }
-    if (after !== state && !isSendable(after)) {
-      this.notes = NO_NOTES;
-      return this.large.tooLarge();
-    }
-    this.state = after === state || this.watchedStreams.has(row) ? after : traceable(after, ballot);
-    return reply;
+    if (after !== state && !isSendable(after)) return { ran: this.dropped(this.large.tooLarge()), state };
+    // The elements of a large collection are in the engine's memory, which is valid only until the tick ends.
+    if (isDelta(state)) ownReplies(ran);
+    return { ran, state: after === state || this.watchedStreams.has(row) ? after : traceable(after, ballot) };
   }
 
   /**
-   * Runs the commands of an EXEC on their only key, and returns their replies. Returns a null array if the key has
-   * changed since WATCH, or the error OTHER_ROWS if a command needs other keys. In those two cases nothing changes.
+   * Runs the commands of an EXEC on their only key. They end with a null array if the key has changed since WATCH, and with
+   * the error OTHER_ROWS if one needs other keys.
    */
   runAll(
     calls: readonly RowCommand[],
@@ -435,38 +420,21 @@ export class RowHandler {
     row: RowName,
     state: Uint8Array | undefined,
     ballot: Version,
-  ): Reply {
+  ): RanOnRow<Ran> {
     this.begin(calls[0]?.database ?? 0);
     this.given.give(row, state);
-    this.state = state;
-    const { view } = this;
     if (marks.length > 0) {
-      const now = markOfState(state, view.nowMs);
-      if (marks.some((then) => isRowChanged(then, now))) return NULL_ARRAY;
+      const now = markOfState(state, this.view.nowMs);
+      if (marks.some((then) => isRowChanged(then, now))) return { ran: new Run(NULL_ARRAY), state };
     }
     this.allowNestedWork();
-    const replies = this.replies(calls, client);
-    if (this.fault !== undefined) return replies;
-    if (this.needsParts) return this.inParts();
-    if (this.wanted !== undefined || this.given.missed !== undefined) {
-      this.notes = NO_NOTES;
-      return new ErrorReply(OTHER_ROWS);
-    }
-    return this.become(row, state, ballot, replies);
-  }
-
-  /** Like `reply`, for the commands of an EXEC. */
-  replies(calls: readonly RowCommand[], client: Client): Reply {
-    const replies: Reply[] = [];
-    for (const call of calls) {
-      replies.push(this.observed(call, client));
-      if (this.fault !== undefined) return this.fault;
-    }
-    return replies;
+    const ran = this.runEach(calls, client);
+    const error = this.obstacle();
+    return error === undefined ? this.become(row, state, ballot, ran) : { ran: this.dropped(error), state };
   }
 
   /**
-   * Runs the commands of a transaction. Returns copies of their replies and the new states of the keys. If the commands
+   * Runs the commands of a transaction. Returns their runs, whose replies are copies, and the new states of the keys. If the commands
    * first need further keys or data from disk, returns what they lack instead. The new states carry `ballot` as a
    * placeholder version, which is replaced when they are written. Throws `WholeWanted` if a script queries a whole
    * database.
@@ -506,9 +474,12 @@ export class RowHandler {
     for (const [row, state] of states) given.give(row, state);
     given.guess = guess;
     given.cells = cells;
-    const replies: Reply[] = [];
-    const refused = (error?: ErrorReply): RanRows =>
-      this.refused(calls, isOptional || error === undefined ? new ErrorReply(IN_PARTS) : error);
+    const runs: Run[] = [];
+    const refused = (error?: ErrorReply): RanRows => ({
+      ran: this.dropped(isOptional || error === undefined ? IN_PARTS : error),
+      writes: new Map(),
+      uploads: NO_UPLOADS,
+    });
     for (const call of calls) {
       const isRead = call.command.access === 'read';
       if (isOptional) view.mayStream = call.command.runs === undefined;
@@ -516,7 +487,8 @@ export class RowHandler {
       if (isOptional && this.isLongInView(call)) return refused();
       if (calls.length === 1 || isOptional) this.allowLongWork(call, calls.length === 1 ? longWork : undefined);
       else this.allowNestedWork(longWork);
-      replies.push(this.observed(call, clients?.[replies.length] ?? client));
+      const run = this.run(call, clients?.[runs.length] ?? client);
+      runs.push(run);
       if (this.needsParts) return refused();
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {
@@ -526,11 +498,14 @@ export class RowHandler {
       const { fault } = this;
       if (fault !== undefined) return refused(fault);
       // A write that throws may have staged changes, which cannot be discarded without those of the others.
-      if (isOptional && (hasStreams(replies.at(-1)) || (this.threw && !isRead && calls.length > 1))) return refused();
-      if (endsAfter?.(replies.length) === true) break;
+      if (isOptional && (hasStreams(run.reply) || (this.threw && !isRead && calls.length > 1))) return refused();
+      if (endsAfter?.(runs.length) === true) break;
     }
     const writes = new Map<RowName, Uint8Array | undefined>();
-    if (calls.length === 1 && this.threw) return { replies: replies.map(ownBytes), writes, uploads: NO_UPLOADS };
+    if (calls.length === 1 && this.threw) {
+      runs[0]?.dropChanges();
+      return { ran: ownReplies(runs), writes, uploads: NO_UPLOADS };
+    }
     const large = this.sealLinkedRows() ?? this.large.toUpload(view, given);
     if (large instanceof ErrorReply) return refused(large);
     if (large.length > 0 && fetch === undefined) return refused();
@@ -541,33 +516,13 @@ export class RowHandler {
       if (!row.dirty && !row.expired) continue;
       const name = recurringText(row.head, 0, row.headLength);
       const before = given.stateOf(name);
-      const after = this.afterRow(row, name, before, ballot, uploads.has(name));
+      const after = this.afterRow(row, name, before, ballot, runs, uploads.has(name));
       if (after === before) continue;
       writes.set(name, after);
       bytes += after?.length ?? 0;
     }
     if (bytes > MAX_STATE_BYTES) return refused(this.large.tooLarge());
-    return { replies: replies.map(ownBytes), writes, uploads };
-  }
-
-  /** Discards the changes of a transaction, and gives each of its commands this error. */
-  private refused(calls: readonly RowCommand[], error: ErrorReply): RanRows {
-    this.view.closeStreams();
-    this.notes = NO_NOTES;
-    return { replies: calls.map(() => error), writes: new Map(), uploads: NO_UPLOADS };
-  }
-
-  /**
-   * Runs one command of an EXEC or a transaction, and records its duration at this node. The client's node cannot
-   * measure the duration, since it may be another node.
-   */
-  private observed({ command, args, database }: RowCommand, client: Client): Reply {
-    const { env, observer } = this.server;
-    const startUs = env.clock.monotonicUs();
-    this.view.database = database;
-    const reply = this.reply(command, args, client.context);
-    observer.worked(client, command, args, env.clock.monotonicUs() - startUs);
-    return reply;
+    return { ran: ownReplies(runs), writes, uploads };
   }
 
   /** Derives the entries of the linked rows that the commands have changed. Returns an error if that is refused. */
@@ -597,10 +552,10 @@ export class RowHandler {
   }
 
   /** Returns the new state of the only given row. */
-  private after(name: RowName, state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
+  private after(name: RowName, state: Uint8Array | undefined, ballot: Version, ran: Ran): Uint8Array | undefined {
     const { rows, rowCount } = this.view;
     for (let i = 0; i < rowCount; i++) {
-      const after = this.afterRow(rows[i] as Row, name, state, ballot);
+      const after = this.afterRow(rows[i] as Row, name, state, ballot, ran);
       if (after !== state) return after;
     }
     return state;
@@ -612,13 +567,14 @@ export class RowHandler {
     name: RowName,
     state: Uint8Array | undefined,
     ballot: Version,
+    ran: Ran,
     isUploaded = false,
   ): Uint8Array | undefined {
     const { view } = this;
     if (!row.dirty) {
       const { following, notify } = this.server;
       if (!row.expired || state === undefined || following.isOn) return state;
-      if (notify.isActive) this.notes = [expiredNote(view, row), ...this.notes];
+      if (notify.isActive) runsOf(ran)[0]?.addFirstNote(expiredNote(view, row));
       return tombstoneOf(state);
     }
     this.applyTtl(row);
@@ -630,6 +586,12 @@ export class RowHandler {
     view.detach(row);
     return stateAfter(view, row, state, ballot, this.policies.dotOf(name));
   }
+}
+
+/** Copies the replies, so that they refer to no memory that will be reused. */
+export function ownReplies<R extends Ran>(ran: R): R {
+  for (const run of runsOf(ran)) run.reply = ownBytes(run.reply);
+  return ran;
 }
 
 /** An upload refers to a command's argument instead of copying it only if the value has at least this many bytes. */

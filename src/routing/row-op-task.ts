@@ -1,6 +1,7 @@
 /** One step of two-phase commit on one key (repl/transactions/row-op.ts), run at this node or forwarded. */
 
-import { DamagedError } from '../util/byte-cursor.ts';
+import { ByteReader, DamagedError } from '../util/byte-cursor.ts';
+import { pooledCopy } from '../util/bytes.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Env } from '../env/env.ts';
 import type { Coordinator, Whole } from '../repl/coordinator/coordinator.ts';
@@ -16,13 +17,21 @@ import { wholeLength } from '../keyspace/state/row-delta.ts';
 import { isDelta, MAX_STATE_BYTES } from '../keyspace/state/row-state.ts';
 import { lacksCells } from '../keyspace/state/row-upload.ts';
 import type { Version } from '../keyspace/versions/version.ts';
-import { encodeForwardAnswer, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
+import { beginAnswer, encodeFailure, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
+import { readReplyValue, writeReplyValue } from './codecs/reply-codec.ts';
 import type { StepWrite } from './route.ts';
 
 export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
-  if (outcome.kind !== 'done') return encodeForwardAnswer(outcome);
-  const reply = encodeRowOpResult(outcome.reply, op.lock.id);
-  return encodeForwardAnswer({ kind: 'done', version: outcome.version, reply });
+  if (outcome.kind !== 'done') return encodeFailure(outcome);
+  const out = beginAnswer(outcome.version, false);
+  writeReplyValue(out, encodeRowOpResult(outcome.reply, op.lock.id));
+  return pooledCopy(out.written());
+}
+
+function readResult(from: ByteReader): RowOpResult {
+  const bytes = readReplyValue(from);
+  if (!(bytes instanceof Uint8Array)) throw new DamagedError('the answer to a step of a transaction has no result');
+  return decodeRowOpResult(bytes);
 }
 
 /** What a step needs from its node. `TransactionSteps` implements it. */
@@ -159,18 +168,8 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
   }
 
   answered(payload: Uint8Array, start: number, end: number): void {
-    const outcome = outcomeOf(payload, start, end);
-    if (outcome.kind !== 'done') {
-      this.ended(outcome);
-      return;
-    }
-    try {
-      const reply = decodeRowOpResult(outcome.reply as Uint8Array);
-      this.ended({ kind: 'done', version: outcome.version, reply });
-    } catch (thrown) {
-      if (!(thrown instanceof DamagedError)) throw thrown;
-      this.ended({ kind: 'uncertain' });
-    }
+    const outcome = outcomeOf(new ByteReader(payload, start, end), readResult);
+    this.ended(outcome.kind === 'done' ? { kind: 'done', version: outcome.version, reply: outcome.result } : outcome);
   }
 
   failed(reason: ForwardFailure): void {

@@ -9,10 +9,11 @@
 
 import type { MemberId } from '../cluster/member.ts';
 import { Args } from '../commands/args.ts';
-import { ErrorReply, type Reply } from '../commands/reply.ts';
+import { ErrorReply } from '../commands/reply.ts';
 import type { ScriptCache } from '../dispatch/scripts/script-cache.ts';
 import type { AnyCommand as Command } from '../dispatch/client.ts';
 import type { RowCommand } from './row-handler.ts';
+import { type Ran, Run } from '../dispatch/effects/run.ts';
 
 /** Maps each command that takes a script's SHA1 to the command that takes its source. */
 const BY_BODY: ReadonlyMap<string, string> = new Map([
@@ -65,8 +66,8 @@ export class SentScripts {
   /**
    * Records that the member now has the scripts of these calls, unless the transaction failed or a script got NOSCRIPT.
    */
-  ran(member: MemberId, calls: readonly RowCommand[], reply: Reply): void {
-    if (!Array.isArray(reply) || reply.some(isNoScript)) return;
+  ran(member: MemberId, calls: readonly RowCommand[], ran: Ran): void {
+    if (ran instanceof Run || ran.some(isNoScript)) return;
     for (const call of calls) {
       const name = nameOf(call);
       if (name === undefined) continue;
@@ -77,8 +78,8 @@ export class SentScripts {
   }
 
   /** Returns true if the member lacks a script that it was thought to have. The caller must then resend the calls. */
-  isMissing(member: MemberId, reply: Reply): boolean {
-    if (!Array.isArray(reply) || !reply.some(isNoScript)) return false;
+  isMissing(member: MemberId, ran: Ran): boolean {
+    if (ran instanceof Run || !ran.some(isNoScript)) return false;
     return this.known.delete(member);
   }
 }
@@ -88,6 +89,6 @@ function nameOf({ command, args }: RowCommand): string | undefined {
   return BY_BODY.has(command.name) ? args.text(1).toLowerCase() : undefined;
 }
 
-function isNoScript(reply: Reply): boolean {
+function isNoScript({ reply }: Run): boolean {
   return reply instanceof ErrorReply && reply.message.startsWith('NOSCRIPT');
 }

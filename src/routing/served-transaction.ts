@@ -8,12 +8,12 @@
 
 import type { Answer } from '../cluster/bus.ts';
 import { UNCERTAIN } from '../commands/errors-cluster.ts';
-import { ErrorReply } from '../commands/reply.ts';
+import { errorTextOf } from '../dispatch/effects/run.ts';
 import type { Coordinator } from '../repl/coordinator/coordinator.ts';
 import type { Outcomes } from '../repl/forwarding/outcomes.ts';
 import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import type { RowLock } from '../keyspace/state/row-lock.ts';
-import { encodeForwardAnswer, NOT_BEGUN } from './codecs/forward-codec.ts';
+import { encodeFailure, NOT_BEGUN } from './codecs/forward-codec.ts';
 import { encodeTransactionReply, type TransactionReply } from './codecs/transaction-codec.ts';
 import type { RouteView } from './route.ts';
 
@@ -22,6 +22,8 @@ export interface ServedTransactionOptions {
   readonly outcomes: Outcomes | undefined;
   readonly tracked: TrackedRequest | undefined;
   readonly answer: Answer;
+  /** Whether the request has that form, so that its answer carries the effects of its commands. */
+  readonly isCompact: boolean;
   readonly deadlineMs: number;
   readonly view: Pick<RouteView, 'isPrompt'>;
 }
@@ -41,6 +43,10 @@ export class ServedTransaction {
 
   constructor(options: ServedTransactionOptions) {
     this.options = options;
+  }
+
+  get isCompact(): boolean {
+    return this.options.isCompact;
   }
 
   get isTracked(): boolean {
@@ -69,16 +75,20 @@ export class ServedTransaction {
   async mayCommit(lock: RowLock, done: TransactionReply): Promise<boolean> {
     const { tracked, outcomes, deadlineMs } = this.options;
     if (tracked === undefined || outcomes === undefined || !this.hasRun) return true;
-    this.isRefused = !(await outcomes.announce(tracked, lock, encodeTransactionReply(done), deadlineMs));
+    this.isRefused = !(await outcomes.announce(
+      tracked,
+      lock,
+      encodeTransactionReply(done, this.isCompact),
+      deadlineMs,
+    ));
     return !this.isRefused;
   }
 
   end(done: TransactionReply): void {
     const { answer, coordinator } = this.options;
-    const isUncertain = done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
-    if (isUncertain) answer(encodeForwardAnswer({ kind: 'uncertain' }));
+    if (errorTextOf(done.ran) === UNCERTAIN) answer(encodeFailure({ kind: 'uncertain' }));
     else if (this.isDeclined) answer(NOT_BEGUN);
     else if (this.isPostponed) answer(encodePostponed(coordinator.newestStamp));
-    else answer(this.isTooLong ? NOT_BEGUN : encodeTransactionReply(done));
+    else answer(this.isTooLong ? NOT_BEGUN : encodeTransactionReply(done, this.isCompact));
   }
 }

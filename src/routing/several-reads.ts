@@ -22,10 +22,11 @@ import { Args } from '../commands/args.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import { readFailureText } from '../commands/errors-cluster.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
+import { Run } from '../dispatch/effects/run.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
-import { ErrorReply, ownBytes, type Reply } from '../commands/reply.ts';
+import { ErrorReply, type Reply } from '../commands/reply.ts';
 import type { ClusterDeps } from '../dispatch/cluster/router.ts';
-import { DamagedCopy, errorOf, type RowCommand, type States } from './row-handler.ts';
+import { DamagedCopy, errorOf, ownReplies, type RowCommand, type States } from './row-handler.ts';
 import type { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import { equalVersions } from '../keyspace/versions/version.ts';
@@ -49,11 +50,11 @@ export interface Fetch {
 type RowOptions = Omit<ReadOptions, 'elements'>;
 
 /**
- * The result of one attempt at a read. It is the reply, or else what the command still needs: a large collection that
+ * The result of one attempt at a read. It is the run, or else what the command still needs: a large collection that
  * this node lacks, further keys, or the answer to a query on a whole database, such as KEYS in a script.
  */
-type Ran =
-  | { readonly reply: Reply }
+type Attempt =
+  | Run
   | { readonly lacked: RowName }
   | { readonly missed: ReadonlySet<RowName> }
   | { readonly missed: undefined; readonly wanted: WholeWanted };
@@ -71,20 +72,20 @@ export class SeveralReads {
    * Runs WATCH, which only records the versions of keys for this client. So it needs no elements of collections, and is
    * never forwarded.
    */
-  private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran> {
+  private async watch(client: Client, call: RowCommand, fetch: Fetch): Promise<Attempt> {
     const { reader, handler } = this.runs;
     const read = (wanted: readonly RowName[]): ReturnType<SeveralReads['bring']> =>
       this.bring(client, { ...fetch, wanted }, (row, options) =>
         reader.readLater(row, { ...options, elements: 'none' }),
       );
     const failure = (await read(fetch.wanted)) ?? (await read(await handler.watchedStreams.announce(fetch.states)));
-    if (failure === undefined) return this.run(client, call, fetch.states);
+    if (failure === undefined) return this.runAtOnce(client, call, fetch.states);
     client.watchFailed = true;
-    return { reply: failure };
+    return new Run(failure);
   }
 
   /** Resolves to `changing` if the keys could not be read at one moment. */
-  async read(client: Client, call: RowCommand, fetch: Fetch): Promise<Ran | 'changing'> {
+  async read(client: Client, call: RowCommand, fetch: Fetch): Promise<Attempt | 'changing'> {
     if (call.command.marksClient === true) return this.watch(client, call, fetch);
     const { reader } = this.runs;
     const { states, deadlineMs, mayForward } = fetch;
@@ -107,7 +108,7 @@ export class SeveralReads {
         }
         return reader.readLater(row, { ...options, elements: 'whole' });
       });
-      if (failure !== undefined) return { reply: failure };
+      if (failure !== undefined) return new Run(failure);
       if (lacked !== undefined) return { lacked };
       if ((await this.modifiedSince(fetch)).length > 0) return 'changing';
       next = this.changed(states);
@@ -118,13 +119,12 @@ export class SeveralReads {
       try {
         const ran = this.run(client, call, states);
         if (!(ran instanceof Promise)) return ran;
-        const { reply, view, isOfOneMoment } = await ran;
+        const { run, isOfOneMoment } = await ran;
         if (!isOfOneMoment && this.changed(states).length > 0) continue;
-        this.runs.countHits(view);
-        return { reply };
+        return run;
       } catch (thrown) {
         const error = errorOf(thrown);
-        if (error !== undefined) return { reply: error };
+        if (error !== undefined) return new Run(error);
         const isInTime = this.runs.coordinator.nowMs() < deadlineMs;
         const mayLoad = thrown instanceof Miss && !(thrown instanceof DamagedCopy);
         if (mayLoad && (await isLoaded(thrown)) && isInTime) continue;
@@ -159,18 +159,22 @@ export class SeveralReads {
   }
 
   /** Runs the command's handler on the states that were read from the replicas. Throws `Miss`. */
-  private run(client: Client, call: RowCommand, states: States): Ran | Promise<LongRead> {
+  private run(client: Client, call: RowCommand, states: States): Attempt | Promise<LongRead> {
     const { handler } = this.runs;
     if (handler.isLong(call, states)) return readInSlices(handler.server, call, client.context, states);
+    return this.runAtOnce(client, call, states);
+  }
+
+  private runAtOnce(client: Client, call: RowCommand, states: States): Attempt {
+    const { handler } = this.runs;
     handler.begin(call.database, call.mayStream);
     for (const [row, state] of states) handler.given.give(row, state);
-    const reply = handler.reply(call.command, call.args, client.context);
-    const { wanted, given, notes } = handler;
+    const run = handler.run(call, client);
+    const { wanted, given } = handler;
     if (wanted !== undefined) return { missed: undefined, wanted };
     if (given.missed !== undefined) return { missed: given.missed };
-    this.runs.countHits();
-    handler.publish(notes);
-    return { reply: ownBytes(reply) };
+    this.host.server.publisher.announce(run);
+    return ownReplies(run);
   }
 
   /**

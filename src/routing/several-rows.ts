@@ -36,11 +36,9 @@ import { ExecRun } from './exec-run.ts';
 import type { MarkedRows } from './codecs/transaction-codec.ts';
 import { isFaultText } from '../dispatch/handler-faults.ts';
 import { isStandIn } from '../dispatch/no-connection.ts';
-import { TOLD } from '../dispatch/observe/observer.ts';
+import { errorTextOf, execRun, failedRun, onlyRun, type Ran, Run } from '../dispatch/effects/run.ts';
 import { ForwardedReads } from './forwarded-reads.ts';
-import { asksForParts } from './large-values.ts';
-import { whenSettled } from '../dispatch/pending-reply.ts';
-import { ErrorReply, NULL_ARRAY, type Reply } from '../commands/reply.ts';
+import { ErrorReply } from '../commands/reply.ts';
 import type { RowCommand } from './row-handler.ts';
 import { type Fetch, SeveralReads } from './several-reads.ts';
 import { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
@@ -67,12 +65,10 @@ const AT_QUORUM = (): Level => QUORUM;
 const OF_NODES: ReadonlySet<string> = new Set([NO_QUORUM, OVERLOADED]);
 const OF_ONE: readonly string[] = [TOO_LARGE, ELEMENT_TOO_LARGE, DAMAGED_ROW, IN_PARTS];
 
-function isOfOne({ message }: ErrorReply): boolean {
+function isOfOne({ reply }: Run): boolean {
+  if (!(reply instanceof ErrorReply)) return false;
+  const { message } = reply;
   return OF_ONE.some((start) => message.startsWith(start)) || isFaultText(message);
-}
-
-function isTooLargeToRead(reply: Reply): boolean {
-  return reply instanceof ErrorReply && reply.message === TOO_LARGE_TO_READ;
 }
 
 /** How many times a read may run again with further keys, if its keys depend on the values that it reads. */
@@ -122,7 +118,7 @@ export class SeveralRows {
     args: Args,
     asked = this.runs.levels.ofReads(client),
     mayStream = client.connection.takesStreams === true,
-  ): Promise<Reply> {
+  ): Promise<Run> {
     const levelOf = isScript(command) || command.marksClient === true ? AT_QUORUM : asked;
     try {
       await this.prepare(client, [{ command, args }]);
@@ -133,7 +129,7 @@ export class SeveralRows {
   }
 
   /** Like `read`, on behalf of another command of the client. */
-  readPart(client: Client, command: Command, args: Args): Promise<Reply> {
+  readPart(client: Client, command: Command, args: Args): Promise<Run> {
     return this.readRows(client, command, args, { levelOf: this.runs.levels.ofReads(client), mayStream: false });
   }
 
@@ -142,11 +138,11 @@ export class SeveralRows {
     command: Command,
     args: Args,
     { levelOf, mayStream }: { levelOf: Fetch['levelOf']; mayStream: boolean },
-  ): Promise<Reply> {
+  ): Promise<Run> {
     const { database } = client;
     if (callsFunctions(command)) await this.runs.systemRows.followFunctions();
     const rows = new Set(keyIndexes(command, args).map((i) => this.runs.rowAt(database, args, i)));
-    if (rows.size > MAX_ROWS) return new ErrorReply(TOO_MANY_KEYS);
+    if (rows.size > MAX_ROWS) return failedRun(TOO_MANY_KEYS);
     if (isScript(command) && rows.size > 1) return this.transactOne(client, command, args, rows);
     const call = { command, args, database, mayStream };
     let deadlineMs = this.runs.deadlineMs();
@@ -158,17 +154,16 @@ export class SeveralRows {
     let mayForward = !isStandIn(client) && !isOfSession && !mustRunHere(client, [call]);
     for (let round = 0; round < MAX_ROUNDS; round++) {
       const ran = await this.reader.read(client, call, { wanted, states, deadlineMs, levelOf, mayForward });
-      if (ran === 'changing' || ('reply' in ran && isTooLargeToRead(ran.reply))) {
+      if (ran === 'changing' || (ran instanceof Run && errorTextOf(ran) === TOO_LARGE_TO_READ)) {
         // The keys keep changing, or a changing collection is too large to fetch. A transaction holds them for the read.
         return this.transactOne(client, command, args, new Set([...states.keys(), ...wanted]));
       }
-      if ('reply' in ran) return ran.reply;
+      if (ran instanceof Run) return ran;
       if ('lacked' in ran) {
         const lacked = { row: ran.lacked, isAlone: false, takesAnyCopy: false, mayStream };
-        const reply = await this.forwardedReads.forward(client, this.sent.whole(call), lacked, deadlineMs);
+        const run = await this.forwardedReads.forward(client, this.sent.whole(call), lacked, deadlineMs);
         // If the reply does not fit into a message, this node must fetch the values and make the reply itself.
-        const isTooLong = reply instanceof ErrorReply && reply.message === TOO_LONG_TO_SEND;
-        if (reply !== undefined && !isTooLong) return reply;
+        if (run !== undefined && errorTextOf(run) !== TOO_LONG_TO_SEND) return run;
         mayForward = false;
         continue;
       }
@@ -179,12 +174,12 @@ export class SeveralRows {
         continue;
       }
       wanted = [...ran.missed];
-      if (states.size + wanted.length > MAX_ROWS) return new ErrorReply(TOO_MANY_KEYS);
+      if (states.size + wanted.length > MAX_ROWS) return failedRun(TOO_MANY_KEYS);
       if (isScript(command) && states.size + wanted.length > 1) {
         return this.transactOne(client, command, args, [...states.keys(), ...wanted]);
       }
     }
-    return new ErrorReply(notAtomic(command.name));
+    return failedRun(notAtomic(command.name));
   }
 
   /**
@@ -200,7 +195,7 @@ export class SeveralRows {
   }
 
   /** Runs a command that may write several keys. The command runs as a transaction unless it needs only one key. */
-  async change(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
+  async change(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Run> {
     const { database } = client;
     const call = { command, args, database };
     const rows = this.rowsOf(call);
@@ -210,12 +205,12 @@ export class SeveralRows {
       const run = this.runs.part(client, readOnly, Args.ofList([readOnly.name, ...args.from(1).words()]), 1);
       run.mayBeLong = true;
       run.read();
-      return whenSettled(run);
+      return run.whenEnded();
     }
     await this.prepare(client, [call]);
     if (this.isOneKeyWrite(client, call, rows) && !this.isRead([call], row, beyond)) {
-      const reply = await this.changeOneRow(client, command, args, beyond);
-      if (!(reply instanceof ErrorReply && reply.message === OTHER_ROWS)) return reply;
+      const run = await this.changeOneRow(client, command, args, beyond);
+      if (errorTextOf(run) !== OTHER_ROWS) return run;
       if (isScript(command)) this.roaming.note(call);
     }
     return this.transactOne(client, command, args, rows.keys(), beyond);
@@ -264,30 +259,29 @@ export class SeveralRows {
     args: Args,
     rows: Iterable<RowName>,
     beyond = NOTHING_BEYOND,
-  ): Promise<Reply> {
+  ): Promise<Run> {
     const marked = new Map([...rows].map(unmarked));
-    const replies = await this.runner.transact(client, marked, [{ command, args, database: client.database }], beyond);
-    return Array.isArray(replies) ? (replies[0] as Reply) : replies;
+    return onlyRun(await this.runner.transact(client, marked, [{ command, args, database: client.database }], beyond));
   }
 
   /**
    * Runs a command that declares one key, such as a script, as a write of that key. Resolves to the error OTHER_ROWS if
    * the command turns out to need more keys.
    */
-  private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Reply> {
+  private changeOneRow(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Run> {
     const known = this.sent.whole({ command, args, database: client.database });
     const keyAt = keyIndexes(known.command, known.args)[0] as number;
     const run = this.runs.part(client, known.command, known.args, keyAt);
     run.level = beyond(run.row) ?? QUORUM;
     run.change();
-    return whenSettled(run);
+    return run.whenEnded();
   }
 
   /**
-   * Runs pipelined commands of one client as one transaction. Returns their replies, or one error for all of them.
-   * Returns null if nothing was changed and they must run separately.
+   * Runs pipelined commands of one client as one transaction. Returns the result of each, or undefined if nothing was
+   * changed and they must run separately.
    */
-  async changeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Reply> {
+  async changeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Ran[] | undefined> {
     const calls = ordered.flatMap(callsOf);
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const each of ordered) for (const row of each.rows) rows.set(row, NO_MARKS);
@@ -295,42 +289,37 @@ export class SeveralRows {
     const isOptional = !calls.every(({ command }) => isScript(command));
     const deadlineMs = this.runs.deadlineMs();
     const hasExec = ordered.some(({ group, batching }) => group !== undefined && batching === 'transaction');
-    const { reply, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional, hasExec });
+    const { ran, written } = await this.runner.run({ client, rows, calls, deadlineMs, isOptional, hasExec });
     if (!this.runner.onlyReads(calls)) client.cluster.noteUnlistedWrite();
-    if (reply instanceof ErrorReply && reply.message === UNCERTAIN) {
-      return ordered.map((each) => (this.runner.onlyReads(callsOf(each)) ? new ErrorReply(UNREAD) : reply));
-    }
-    if (!Array.isArray(reply))
-      return !isOptional && reply instanceof ErrorReply && OF_NODES.has(reply.message) ? reply : null;
-    const isRefused = written.length === 0 && reply.some((each) => each instanceof ErrorReply && isOfOne(each));
-    return isRefused ? null : regroup(ordered, reply);
+    if (!(ran instanceof Run)) return written.length === 0 && ran.some(isOfOne) ? undefined : regroup(ordered, ran);
+    const error = errorTextOf(ran) ?? '';
+    if (error === UNCERTAIN)
+      return ordered.map((each) => failedRun(this.runner.onlyReads(callsOf(each)) ? UNREAD : error));
+    return !isOptional && OF_NODES.has(error) ? ordered.map(() => ran) : undefined;
   }
 
   /** Like `changeTogether`, for writes of one key. As in MULTI, they become one write of that key, and need no lock. */
-  async writeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Reply> {
+  async writeTogether(client: Client, ordered: readonly OrderedCommand[]): Promise<Ran[] | undefined> {
     const calls = ordered.flatMap(callsOf);
     const { runs: deps } = this;
-    if (deps.handler.large.isLargeRequest(calls)) return null;
+    if (deps.handler.large.isLargeRequest(calls)) return undefined;
     const row = ordered[0]?.row as RowName;
     const plan = { rows: new Map([unmarked(row)]), calls, places: [] };
-    const reply = await new Promise<Reply>((ended) => {
+    const ran = await new Promise<Ran>((ended) => {
       new ExecRun({ deps, client, plan, row, onlyReads: false, deadlineMs: deps.deadlineMs(), ended }).start();
     });
-    if (Array.isArray(reply)) return regroup(ordered, reply);
-    return reply instanceof ErrorReply && reply.message !== UNCERTAIN ? null : reply;
+    if (!(ran instanceof Run)) return regroup(ordered, ran);
+    return errorTextOf(ran) === UNCERTAIN ? ordered.map(() => ran) : undefined;
   }
 
   /** Like `execRows`, for the only part of a queue. */
-  execPart(client: Client, part: ExecPart, beyond: Beyond): Promise<Reply> {
-    const run = (): Promise<Reply> => this.execRows(client, part, beyond);
+  execPart(client: Client, part: ExecPart, beyond: Beyond): Promise<Ran> {
+    const run = (): Promise<Ran> => this.execRows(client, part, beyond);
     return this.prepare(client, part.calls)?.then(run) ?? run();
   }
 
-  /**
-   * Runs the commands that use keys in one atomic part of a MULTI queue (exec-plan.ts). Returns their replies, a null
-   * array if a watched key has changed, or an error.
-   */
-  private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Reply> {
+  /** Runs the commands that use keys in one atomic part of a MULTI queue (exec-plan.ts). */
+  private execRows(client: Client, planned: ExecPart, beyond: Beyond): Promise<Ran> {
     const { rows, calls } = planned;
     if (rows.size + calls.length === 0) return Promise.resolve([]);
     // A script that must run at this node is run as a transaction even on one key, because a write of one key could be
@@ -349,48 +338,49 @@ export class SeveralRows {
     const plan = hasScripts ? { ...planned, calls: calls.map((call) => this.sent.whole(call)) } : planned;
     return new Promise((ended) => {
       const deadlineMs = this.runs.deadlineMs();
-      const done = (reply: Reply): void => {
+      const done = (ran: Ran): void => {
         // A script has used keys that it did not declare. Nothing has been written yet, so run the commands again as a
         // transaction.
-        if (reply instanceof ErrorReply && reply.message === OTHER_ROWS) {
+        if (errorTextOf(ran) === OTHER_ROWS) {
           ended(this.runner.transact(client, rows, calls, beyond));
-        } else if (asksForParts(reply)) ended(this.runner.transact(client, rows, calls, beyond, true));
-        else if (isWritten && Array.isArray(reply))
-          ended(this.runner.confirmed(reply, rows.keys(), beyond, deadlineMs));
-        else ended(reply);
+        } else if (errorTextOf(ran) === IN_PARTS) ended(this.runner.transact(client, rows, calls, beyond, true));
+        else if (isWritten && !(ran instanceof Run)) ended(this.runner.confirmed(ran, rows.keys(), beyond, deadlineMs));
+        else ended(ran);
       };
       const onlyReads = this.runner.onlyReads(calls);
       new ExecRun({ deps: this.runs, client, plan, row: row as RowName, onlyReads, deadlineMs, ended: done }).start();
     });
   }
 
-  /**
-   * Runs an EXEC, whose queue was split into atomic parts (exec-plan.ts), one part after another. Returns the replies
-   * of all commands, a null array if a watched key has changed, or an error.
-   */
+  /** Runs an EXEC, whose queue was split into atomic parts (exec-plan.ts), one part after another. */
   async exec(
     client: Client,
     queue: readonly QueuedCommand[],
     parts: readonly ExecPart[],
     { startUs, beyond }: { readonly startUs: number; readonly beyond: Beyond },
-  ): Promise<Reply> {
-    const all: Reply[] = [];
+  ): Promise<Run> {
+    const runs: Run[] = [];
     await this.prepare(client, queue);
     for (const part of parts) {
-      const replies = await this.execRows(client, part, beyond);
-      const isMade = replies !== NULL_ARRAY && Array.isArray(replies);
-      if (!isMade && all.length === 0) return replies;
-      for (const place of part.places) {
-        const queued = queue[all.length] as QueuedCommand;
-        if (!isMade) all.push(replies);
-        else if (place >= 0) all.push(replies[place] as Reply);
-        else if (place === AFTERWARDS) all.push(await this.runs.runOnWhole(client, queued.command, queued.args));
-        else all.push(await this.host.runLocally(queued, client.context));
+      const ran = await this.execRows(client, part, beyond);
+      if (ran instanceof Run && runs.length === 0) return ran;
+      for (const [i, place] of part.places.entries()) {
+        const queued = queue[runs.length] as QueuedCommand;
+        let run: Run;
+        if (ran instanceof Run) run = i === 0 ? ran : new Run(ran.reply);
+        else if (place >= 0) run = ran[place] as Run;
+        else if (place === AFTERWARDS) run = await this.runs.runOnWhole(client, queued.command, queued.args);
+        else run = await this.runKeyless(client, queued);
+        runs.push(run);
+        this.server.publisher.finishQueued(client, queued, run, startUs);
       }
     }
-    for (const [i, { command, args }] of queue.entries()) {
-      this.server.observer.after(client, command, args, startUs, all[i] as Reply, TOLD);
-    }
-    return all;
+    return execRun(runs);
+  }
+
+  private async runKeyless({ context }: Client, queued: QueuedCommand): Promise<Run> {
+    const run = this.host.runLocally(queued, context);
+    run.reply = (await run.promised) ?? run.reply;
+    return run;
   }
 }

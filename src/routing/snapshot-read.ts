@@ -3,7 +3,7 @@
  * node, and a copy of each other one (docs/design/reads.md).
  */
 
-import type { Reply } from '../commands/reply.ts';
+import { Run } from '../dispatch/effects/run.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import type { SnapshotCells } from '../keyspace/cells/snapshot-cells.ts';
 import { isLoaded, Miss } from '../keyspace/rows/miss.ts';
@@ -36,17 +36,17 @@ export class SnapshotRead {
   }
 
   /** Resolves to undefined if the read is not long after all, or has met an expired key or a fault. */
-  async run(client: Client, call: RowCommand): Promise<{ reply: Reply } | { lacked: RowName } | undefined> {
+  async run(client: Client, call: RowCommand): Promise<Run | { lacked: RowName } | undefined> {
     const held = this.runs.transactions.newStillRows(this.terms.deadlineMs);
     if (held === undefined) return undefined;
     try {
       const states = await this.take(held);
       if (!(await held.release()) || states === undefined) return undefined;
       if (typeof states === 'string') return { lacked: states };
-      const reply = await this.replyOn(states, client, { ...call, mayStream: false, cells: this.cells });
-      if (reply === undefined || [...this.cells.values()].some(({ isGone }) => isGone)) return undefined;
+      const run = await this.runOn(states, client, { ...call, mayStream: false, cells: this.cells });
+      if (run === undefined || [...this.cells.values()].some(({ isGone }) => isGone)) return undefined;
       for (const [row, state] of states) client.cluster.noteRead(row, modifiedOf(state), false);
-      return { reply };
+      return run;
     } finally {
       for (const cells of this.cells.values()) cells.release();
     }
@@ -69,17 +69,15 @@ export class SnapshotRead {
     return await held.takeWhole();
   }
 
-  private async replyOn(states: States, { context }: Client, call: RowCommand): Promise<Reply | undefined> {
+  private async runOn(states: States, { context }: Client, call: RowCommand): Promise<Run | undefined> {
     const { runs, terms } = this;
     for (;;) {
       try {
         if (!runs.handler.isLong(call, states)) return undefined;
-        const { reply, view } = await readInSlices(runs.handler.server, call, context, states);
-        runs.countHits(view);
-        return reply;
+        return (await readInSlices(runs.handler.server, call, context, states)).run;
       } catch (thrown) {
         const error = errorOf(thrown);
-        if (error !== undefined || isStorageError(thrown)) return error;
+        if (error !== undefined || isStorageError(thrown)) return error && new Run(error);
         if (!(thrown instanceof Miss)) throw thrown;
         if (!(await isLoaded(thrown)) || runs.coordinator.nowMs() >= terms.deadlineMs) return undefined;
       }

@@ -4,7 +4,7 @@
  */
 
 import type { Answer } from '../cluster/bus.ts';
-import { DamagedError } from '../util/byte-cursor.ts';
+import { ByteReader, DamagedError } from '../util/byte-cursor.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { type Level, levelText } from '../repl/coordinator/level.ts';
 import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
@@ -40,7 +40,9 @@ import { isRestricted } from '../dispatch/acl/key-access.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { asksForParts } from './large-values.ts';
 import { LocalTransaction, type LocalTransactionOptions } from './local-transaction.ts';
-import { ErrorReply, NULL_ARRAY, type Reply } from '../commands/reply.ts';
+import { ErrorReply, NULL_ARRAY } from '../commands/reply.ts';
+import { errorTextOf, failedRun, joinedRun, type Ran, Run, runsOf } from '../dispatch/effects/run.ts';
+import { needsOf } from './codecs/run-codec.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
@@ -102,7 +104,11 @@ interface Ended extends Omit<Transacted, 'written'> {
 }
 
 /** The transaction has had no effect, and is routed again because a lease has opened. No client gets this. */
-const LEASED: Transacted = { reply: null, written: NOTHING };
+const LEASED: Transacted = { ran: [], written: NOTHING };
+
+function failed(error: string): Transacted {
+  return { ran: failedRun(error), written: NOTHING };
+}
 
 export class TransactionRunner {
   private readonly runs: SeveralRowsDeps;
@@ -119,23 +125,20 @@ export class TransactionRunner {
     this.sent = deps.sent;
   }
 
-  /**
-   * Runs commands on several keys atomically. Returns their replies, a null array if a watched key has changed, or an
-   * error.
-   */
+  /** Runs commands on several keys atomically. */
   async transact(
     client: Client,
     rows: MarkedRows,
     calls: readonly RowCommand[],
     beyond: Beyond,
     isInParts = false,
-  ): Promise<Reply> {
+  ): Promise<Ran> {
     const deadlineMs = this.runs.deadlineMs();
-    const { reply, written, hadMoreTime } = await this.run({ client, rows, calls, deadlineMs, isInParts });
-    return this.confirmed(reply, written, beyond, hadMoreTime ? this.runs.deadlineMs() : deadlineMs);
+    const { ran, written, hadMoreTime } = await this.run({ client, rows, calls, deadlineMs, isInParts });
+    return this.confirmed(ran, written, beyond, hadMoreTime ? this.runs.deadlineMs() : deadlineMs);
   }
 
-  /** Runs a transaction at level `quorum`. Returns its reply and the keys that it has written. */
+  /** Runs a transaction at level `quorum`. Returns its runs and the keys that it has written. */
   async run(request: Request): Promise<Ended> {
     const { client, calls } = request;
     const { writes } = this.runs;
@@ -204,7 +207,7 @@ export class TransactionRunner {
         }
       } else {
         // A pipeline relays its commands itself.
-        if (request.isOptional === true) return { reply: null, written: [] };
+        if (request.isOptional === true) return { ran: new Run(), written: [] };
         const relayed = await this.relay(lease, write, request);
         if (typeof relayed === 'object') return relayed;
         if (relayed === 'declined') leasesLeft = 0;
@@ -248,17 +251,17 @@ export class TransactionRunner {
   }
 
   /**
-   * Waits until each written key is on as many replicas as its consistency level requires, then returns the reply. On
-   * timeout, returns an error which says that the keys were written, but not to enough replicas.
+   * Waits until each written key is on as many replicas as its consistency level requires, then returns the runs. On
+   * timeout, their reply is an error which says that the keys were written, but not to enough replicas.
    */
-  async confirmed(reply: Reply, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Reply> {
+  async confirmed(ran: Ran, rows: Iterable<RowName>, beyond: Beyond, deadlineMs: number): Promise<Ran> {
     const { levelRunner, transactions } = this.runs;
     const wanting: { row: RowName; level: Level }[] = [];
     for (const row of rows) {
       const level = beyond(row);
       if (level !== undefined) wanting.push({ row, level });
     }
-    if (wanting.length === 0) return reply;
+    if (wanting.length === 0) return ran;
     const missing = await Promise.all(
       wanting.map(async ({ row, level }) => {
         const version = await transactions.appliedVersion(row, deadlineMs);
@@ -270,9 +273,9 @@ export class TransactionRunner {
       }),
     );
     const level = missing.find((each) => each !== undefined);
-    if (level === undefined) return reply;
-    discardStreams(reply);
-    return new ErrorReply(notEverywhere(levelText(level)));
+    if (level === undefined) return ran;
+    for (const { reply } of runsOf(ran)) discardStreams(reply);
+    return joinedRun(new ErrorReply(notEverywhere(levelText(level))), runsOf(ran));
   }
 
   /**
@@ -287,8 +290,11 @@ export class TransactionRunner {
     const leftMs = deadlineMs - coordinator.nowMs();
     // The forwarder may pass the request on to any replica.
     const yields = write.mayRelay && this.runs.relay.isKnownToAll;
+    const needs = needsOf(this.runs.view, target);
+    const isCompact = needs !== undefined;
     const payload = encodeTransaction({
       isResp3: client.protocol === 3,
+      isCompact,
       leftMs,
       yields,
       rows,
@@ -298,50 +304,41 @@ export class TransactionRunner {
     });
     const recovery = this.onlyReads(calls) ? 'read' : 'transaction';
     return new Promise((resolve, reject) => {
-      const failed = (reason: Failure): void =>
-        resolve({ reply: new ErrorReply(failureText(reason)), written: NOTHING });
+      const fail = (reason: Failure): void => resolve(failed(failureText(reason)));
       const answered = (bytes: Uint8Array, start: number, end: number): void => {
         if (bytes[start] === YIELDED[0]) {
           resolve(LEASED);
           return;
         }
-        const outcome = outcomeOf(bytes, start, end);
+        const from = new ByteReader(bytes, start, end).compact(isCompact);
+        const outcome = outcomeOf(from, () => readTransactionReply(from, this.server.stats.commands));
         if (outcome.kind !== 'done') {
-          failed(outcome.kind);
+          fail(outcome.kind);
           return;
         }
-        try {
-          const done = readTransactionReply(outcome.reply);
-          const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.reply);
-          // A node that runs an earlier release may report even a read-only transaction as uncertain. Such a
-          // transaction is safe to send again.
-          const isUnread = recovery === 'read' && done.reply instanceof ErrorReply && done.reply.message === UNCERTAIN;
-          if (isUnread && coordinator.nowMs() >= deadlineMs) {
-            failed('no-quorum');
-            return;
-          }
-          if (isMissing || isUnread) {
-            resolve(this.forward(target, write, request));
-            return;
-          }
-          this.sent.ran(target, calls, done.reply);
+        const done = outcome.result;
+        const isMissing = done.written.size === 0 && this.sent.isMissing(target, done.ran);
+        // A node that runs an earlier release may report even a read-only transaction as uncertain. Such a transaction
+        // is safe to send again.
+        const isUnread = recovery === 'read' && errorTextOf(done.ran) === UNCERTAIN;
+        if (isUnread && coordinator.nowMs() >= deadlineMs) fail('no-quorum');
+        else if (isMissing || isUnread) resolve(this.forward(target, write, request));
+        else {
+          this.sent.ran(target, calls, done.ran);
           resolve(done);
-        } catch (thrown) {
-          if (thrown instanceof DamagedError) failed('uncertain');
-          else reject(thrown);
         }
       };
       const runHere = (): void => {
         this.runHere(write, request).then(resolve, reject);
       };
-      const task = { recovery, firstRow: firstRowOf(rows), answered, runHere, failed } as const;
+      const task = { recovery, needs, firstRow: firstRowOf(rows), answered, runHere, failed: fail } as const;
       forwarder.forward(target, row, payload, task, deadlineMs);
     });
   }
 
   /** Runs a transaction that another node has forwarded. Throws `DamagedError`. */
   serve(payload: Uint8Array, resolve: Resolve, answer: Answer, tracked?: TrackedRequest): void {
-    const { isResp3, leftMs, yields, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
+    const { isResp3, isCompact, leftMs, yields, rows, commands, isOptional, hasExec } = decodeTransaction(payload);
     const calls = resolve(commands);
     if (calls === undefined) throw new DamagedError(UNKNOWN_COMMAND);
     const standIn = standInFor(this.server, { isResp3, database: calls[0]?.database ?? 0 });
@@ -358,6 +355,7 @@ export class TransactionRunner {
       outcomes,
       tracked,
       answer,
+      isCompact,
       deadlineMs,
       view: this.runs.routeView,
     });
@@ -391,7 +389,7 @@ export class TransactionRunner {
     deadlineMs: number,
     { told, lacked, isLeased, isInParts = false, isOptional = false }: Partial<LocalTransactionOptions>,
   ): Promise<Transacted> {
-    if (rows.size > MAX_ROWS) return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+    if (rows.size > MAX_ROWS) return failed(TOO_MANY_KEYS);
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
     const { roaming } = this;
     const local = new LocalTransaction({
@@ -415,19 +413,18 @@ export class TransactionRunner {
     switch (outcome) {
       case 'committed':
         this.noteUndeclared(rows, local.last.changed.keys());
-        this.server.keyspace.changes += local.last.changed.size;
-        this.server.notify.publish(local.last.notes);
+        this.server.publisher.announce(local.last.ran, told?.isCompact);
         return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
       case 'leased':
         return LEASED;
       case 'stale':
-        return { reply: NULL_ARRAY, written: NOTHING };
+        return { ran: new Run(NULL_ARRAY), written: NOTHING };
       case 'rows':
-        return { reply: new ErrorReply(TOO_MANY_ROUNDS), written: NOTHING };
+        return failed(TOO_MANY_ROUNDS);
       case 'too-many':
-        return { reply: new ErrorReply(TOO_MANY_KEYS), written: NOTHING };
+        return failed(TOO_MANY_KEYS);
       default:
-        return { reply: new ErrorReply(failureText(outcome)), written: NOTHING };
+        return failed(failureText(outcome));
     }
   }
 
@@ -443,9 +440,8 @@ function noted({ cluster }: Client, done: Transacted): Ended {
 }
 
 /** Whether the transaction had no effect, because it reads or writes a value that is too large for a message. */
-function needsParts({ reply, written }: Ended): boolean {
-  if (reply instanceof ErrorReply) return reply.message === TOO_LARGE_TO_READ;
-  return written.length === 0 && Array.isArray(reply) && asksForParts(reply[0] as Reply | undefined);
+function needsParts({ ran, written }: Ended): boolean {
+  return errorTextOf(ran) === TOO_LARGE_TO_READ || (written.length === 0 && asksForParts(runsOf(ran)[0]?.reply));
 }
 
 /** Describes a transaction for `route`. */

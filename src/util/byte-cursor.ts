@@ -1,6 +1,9 @@
 /**
  * Writes and reads binary formats: big-endian numbers, and length-prefixed texts and byte strings. The reader throws
  * `DamagedError` instead of reading past the end, and never allocates more than the input holds.
+ *
+ * A *count*, such as the length of a block, takes four bytes. In the *compact* form it takes seven bits a byte, the
+ * lowest first, and each byte but the last has its top bit set. Both sides must know which form a message has.
  */
 
 import { assert } from './assert.ts';
@@ -24,6 +27,7 @@ const doubleBytes = new Uint8Array(8);
 const double = new DataView(doubleBytes.buffer);
 
 export class ByteWriter {
+  isCompact = false;
   private bytes: Uint8Array;
   private end = 0;
 
@@ -38,6 +42,7 @@ export class ByteWriter {
 
   /** Starts over in the same buffer, unless that has become unusually large. */
   clear(): this {
+    this.isCompact = false;
     this.rewind();
     if (this.bytes.length > MAX_KEPT_BYTES) {
       this.bytes = pooledBytes(FIRST_BYTES);
@@ -73,6 +78,25 @@ export class ByteWriter {
     return this;
   }
 
+  /** Sets the form of the counts that follow, until `clear`. */
+  compact(isCompact: boolean): this {
+    this.isCompact = isCompact;
+    return this;
+  }
+
+  /** Requires: 0 ≤ value < 2^32. */
+  count(value: number): this {
+    if (!this.isCompact) return this.u32(value);
+    let rest = value;
+    for (; rest > 0x7f; rest >>>= 7) this.u8(rest | 0x80);
+    return this.u8(rest);
+  }
+
+  /** A count that takes two bytes unless the form is compact. Requires: 0 ≤ value < 2^16. */
+  shortCount(value: number): this {
+    return this.isCompact ? this.count(value) : this.u16(value);
+  }
+
   /** A safe integer ≥ 0 as u64. */
   u64(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, 'a safe integer');
@@ -106,14 +130,14 @@ export class ByteWriter {
     return this;
   }
 
-  /** Bytes after a length of four bytes. */
+  /** Bytes after their count. */
   block(value: Bytes, start = 0, end = value.length): this {
-    return this.u32(end - start).raw(value, start, end);
+    return this.count(end - start).raw(value, start, end);
   }
 
-  /** Writes a latin1 string after a length of four bytes. */
+  /** Writes a latin1 string after its length, which is a count. */
   name(value: string): this {
-    this.u32(value.length).reserve(value.length);
+    this.count(value.length).reserve(value.length);
     this.end = writeLatin1(this.bytes, this.end, value);
     return this;
   }
@@ -142,6 +166,7 @@ export class ByteWriter {
 }
 
 export class ByteReader {
+  isCompact = false;
   private readonly bytes: Uint8Array;
   private at: number;
   private readonly end: number;
@@ -166,6 +191,29 @@ export class ByteReader {
 
   u32(): number {
     return readU32(this.bytes, this.take(4));
+  }
+
+  compact(isCompact: boolean): this {
+    this.isCompact = isCompact;
+    return this;
+  }
+
+  shortCount(): number {
+    if (!this.isCompact) return this.u16();
+    const value = this.count();
+    if (value > 0xffff) throw new DamagedError('a count is too large');
+    return value;
+  }
+
+  count(): number {
+    if (!this.isCompact) return this.u32();
+    let value = 0;
+    for (let shift = 0; shift < 35; shift += 7) {
+      const byte = this.u8();
+      value |= (byte & 0x7f) << shift;
+      if (byte < 0x80) return value >>> 0;
+    }
+    throw new DamagedError('a count of more than five bytes');
   }
 
   /** A u64, which must be a safe integer. */
@@ -196,12 +244,12 @@ export class ByteReader {
   }
 
   block(): Uint8Array {
-    return this.raw(this.u32());
+    return this.raw(this.count());
   }
 
-  /** Reads a latin1 string after a length of four bytes. */
+  /** Reads a latin1 string after its length, which is a count. */
   name(): string {
-    const from = this.take(this.u32());
+    const from = this.take(this.count());
     return recurringText(this.bytes, from, this.at);
   }
 

@@ -67,11 +67,9 @@ export const runnerModule = defineClusterModule({
     });
     runner.handler.watchedStreams.serve(peers);
     peers.hear(AFFINITY, (known) => transactions.redirected(known));
-    peers.serve(EVALUATE, (commands, { from }) =>
-      runner.evaluate(commands, bus.capabilitiesOf(from)?.has('field-events') === true),
-    );
+    peers.serve(EVALUATE, (commands, { from }) => runner.evaluate(commands, bus.capabilitiesOf(from)));
     peers.serve(BATCH_EVENTS, (events) => {
-      runner.handler.publish(events);
+      runner.server.notify.publish(events);
       return null;
     });
     const chain = must(runner.chain, 'a runner with a replica takes part in chains');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Args } from '../../src/commands/args.ts';
-import { ErrorReply } from '../../src/commands/reply.ts';
+import { failedRun, Run } from '../../src/dispatch/effects/run.ts';
 import { SentScripts } from '../../src/routing/sent-scripts.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
@@ -18,11 +18,12 @@ void test('a script is sent whole until the member has run it, and again when it
       .map((each) => each.command.name);
   assert.deepEqual(names(2), ['eval', 'evalsha'], 'once in a transaction');
   assert.equal(sent.senderTo(2)([call])[0]?.args.text(1), 'return 1');
-  sent.ran(2, [call], [1]);
+  const one = [new Run(1)];
+  sent.ran(2, [call], one);
   assert.deepEqual(names(2), ['evalsha', 'evalsha']);
   assert.deepEqual(names(3), ['eval', 'evalsha'], 'another member');
-  const lacks = [new ErrorReply('NOSCRIPT No matching script. Please use EVAL.')];
-  assert.equal(sent.isMissing(2, [1]), false);
+  const lacks = [failedRun('NOSCRIPT No matching script. Please use EVAL.')];
+  assert.equal(sent.isMissing(2, one), false);
   assert.equal(sent.isMissing(2, lacks), true);
   assert.deepEqual(names(2), ['eval', 'evalsha']);
   sent.ran(2, [call], lacks);

@@ -2,15 +2,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { BulksReply } from '../../src/commands/collections/bulks-reply.ts';
-import { ByteWriter, DamagedError } from '../../src/util/byte-cursor.ts';
+import { ByteReader, ByteWriter, DamagedError } from '../../src/util/byte-cursor.ts';
 import { Args } from '../../src/commands/args.ts';
 import { replyBytes } from '../../src/commands/reply-size.ts';
 import {
   decodeForward,
-  decodeForwardAnswer,
+  encodeFailure,
   encodeForward,
   encodeForwardAnswer,
   type ForwardedOutcome,
+  outcomeOf,
+  outcomeOnRow,
 } from '../../src/routing/codecs/forward-codec.ts';
 import {
   decodeTransaction,
@@ -18,6 +20,11 @@ import {
   encodeTransactionReply,
   readTransactionReply,
 } from '../../src/routing/codecs/transaction-codec.ts';
+import { type Effects, type Ran, Run } from '../../src/dispatch/effects/run.ts';
+import { topicKind } from '../../src/dispatch/pubsub/pubsub-topics.ts';
+import { rowType } from '../../src/keyspace/rows/head.ts';
+import { FakeCluster } from '../support/fake-cluster.ts';
+import { ranBytes } from '../../src/routing/codecs/run-codec.ts';
 import { writeReplyValue } from '../../src/routing/codecs/reply-codec.ts';
 import {
   BigNumberReply,
@@ -34,6 +41,18 @@ import {
   VerbatimReply,
 } from '../../src/commands/reply.ts';
 
+const ROW = '\u0001\u0002\u0000key\u0000';
+const { stats } = new FakeCluster({ nodes: 1 }).node(1).server;
+
+function decodeAnswer(bytes: Uint8Array, isCompact = true, isExec = false): ForwardedOutcome<Ran> {
+  return outcomeOnRow(new ByteReader(bytes).compact(isCompact), { keys: [ROW], stats: stats.commands }, isExec);
+}
+
+/** A run as its client's node sees it. */
+function arrived(reply: Reply, effects: Partial<Effects> = {}): Run {
+  return Object.assign(new Run(reply), effects, { wasElsewhere: true });
+}
+
 const version = fc.record({ stamp: fc.maxSafeNat(), actor: fc.nat(0xffff_ffff) }, { noNullPrototype: true });
 const word = fc.uint8Array({ maxLength: 80 });
 
@@ -41,6 +60,7 @@ const command = fc.record({ database: fc.nat(0xffff), words: fc.array(word, { mi
 const request = fc.record({
   isResp3: fc.boolean(),
   isExec: fc.boolean(),
+  isCompact: fc.boolean(),
   leftMs: fc.nat(0xffff_ffff),
   learner: fc.nat(0xffff_ffff),
   // The first two bytes are a slot.
@@ -70,6 +90,7 @@ void test('a request comes back as it was', () => {
       const read = decodeForward(encodeForward({ ...given, commands }));
       assert.equal(read.isResp3, given.isResp3);
       assert.equal(read.isExec, given.isExec);
+      assert.equal(read.isCompact, given.isCompact);
       assert.equal(read.leftMs, given.leftMs);
       assert.equal(read.learner, given.learner);
       assert.equal(read.row, given.row);
@@ -90,12 +111,12 @@ void test('a transaction and its reply come back as they were', () => {
   );
   fc.assert(
     fc.property(request, rows, version, fc.uint8Array({ maxLength: 90 }), (given, marked, at, noise) => {
-      const { isResp3, leftMs, isExec: yields } = given;
+      const { isResp3, isCompact, leftMs, isExec: yields } = given;
       const named = new Map(
         Object.entries(marked).map(([key, marks]) => [`\x01\x02\0${Buffer.from(key).toString('latin1')}\0`, marks]),
       );
       const commands = given.commands.map(({ database, words }) => ({ database, args: Args.of(...words) }));
-      const bytes = encodeTransaction({ isResp3, leftMs, yields, rows: named, commands });
+      const bytes = encodeTransaction({ isResp3, isCompact, leftMs, yields, rows: named, commands });
       const read = decodeTransaction(bytes);
       assert.deepEqual([read.isResp3, read.leftMs, read.yields, read.rows], [isResp3, leftMs, yields, named]);
       const withLearner = Uint8Array.of(
@@ -114,7 +135,7 @@ void test('a transaction and its reply come back as they were', () => {
         commands.map((each) => [each.database, wordsOf(each.args)]),
       );
       assert.throws(() => decodeTransaction(bytes.subarray(0, -1)), DamagedError);
-      const empty = encodeTransaction({ isResp3, leftMs, rows: new Map(), commands });
+      const empty = encodeTransaction({ isResp3, isCompact, leftMs, rows: new Map(), commands });
       assert.throws(() => decodeTransaction(empty), DamagedError);
       try {
         decodeTransaction(Uint8Array.of(3, ...noise));
@@ -122,11 +143,13 @@ void test('a transaction and its reply come back as they were', () => {
         assert.ok(thrown instanceof DamagedError);
       }
       const written = new Map([...named.keys()].map((row) => [row, at]));
-      const outcome = decodeForwardAnswer(encodeTransactionReply({ reply: [1, 'two'], written }));
-      assert.ok(outcome.kind === 'done');
-      assert.deepEqual(readTransactionReply(outcome.reply), { reply: [1, 'two'], written });
+      const decode = (answer: Uint8Array): unknown =>
+        outcomeOf(new ByteReader(answer).compact(isCompact), (from) => readTransactionReply(from, stats.commands));
+      const result = { ran: [arrived(1), arrived('two')], written };
+      const zero = { stamp: 0, actor: 0 };
+      assert.deepEqual(decode(encodeTransactionReply(result, isCompact)), { kind: 'done', version: zero, result });
       for (const wrong of [[], [[1], 2], 'x', [['a', 1, 2], 3]]) {
-        assert.throws(() => readTransactionReply(wrong), DamagedError);
+        assert.deepEqual(decode(encodeForwardAnswer(zero, new Run(wrong), isCompact)), { kind: 'uncertain' });
       }
     }),
   );
@@ -158,15 +181,38 @@ const reply: fc.Arbitrary<Reply> = fc.letrec<{ any: Reply }>((tie) => ({
 
 void test('an outcome comes back as it was, every kind of reply in it', () => {
   fc.assert(
-    fc.property(version, reply, (of, given) => {
-      const outcome: ForwardedOutcome = { kind: 'done', version: of, reply: given };
-      assert.deepEqual(decodeForwardAnswer(encodeForwardAnswer(outcome)), outcome);
+    fc.property(version, reply, fc.boolean(), (of, given, isCompact) => {
+      const result = arrived(given);
+      const answer = encodeForwardAnswer(of, result, isCompact);
+      assert.deepEqual(decodeAnswer(answer, isCompact), { kind: 'done', version: of, result });
     }),
   );
   for (const kind of ['no-quorum', 'uncertain', 'overloaded'] as const) {
-    assert.deepEqual(decodeForwardAnswer(encodeForwardAnswer({ kind })), { kind });
+    assert.deepEqual(decodeAnswer(encodeFailure({ kind })), { kind });
   }
-  assert.equal(encodeForwardAnswer(undefined)[0], 0);
+});
+
+void test('every kind of effect comes back, and an earlier release gets only the replies', () => {
+  const stat = stats.commands.named('get');
+  assert.ok(stat !== undefined);
+  const effects: Effects = {
+    hits: 300,
+    misses: 2,
+    changes: 1,
+    written: [{ row: ROW, type: rowType.DELETED, isSeen: true, lostDeadlineMs: 2 ** 41 }],
+    readsNothing: true,
+    notes: [{ kind: topicKind.SHARD, channel: Uint8Array.of(1), message: Uint8Array.of(2, 3) }],
+    scriptCalls: [{ stat, calls: 3, failed: 1, rejected: 2, totalUs: 70_000 }],
+    workUs: 129,
+  };
+  const at = { stamp: 1, actor: 1 };
+  const result = [arrived('a', effects), arrived('b')];
+  const answer = encodeForwardAnswer(at, result, true);
+  assert.deepEqual(decodeAnswer(answer, true, true), { kind: 'done', version: at, result });
+  assert.ok(answer.length <= ranBytes(result));
+  for (let end = 0; end < answer.length; end++)
+    assert.deepEqual(decodeAnswer(answer.subarray(0, end), true, true), { kind: 'uncertain' });
+  assert.deepEqual(encodeForwardAnswer(at, result, false), encodeForwardAnswer(at, new Run(['a', 'b']), false));
 });
 
 void test('a long reply comes back with the same bytes', () => {
@@ -174,11 +220,10 @@ void test('a long reply comes back with the same bytes', () => {
     for (const count of [0, 2, 20_000]) {
       const long = new BulksReply(kind);
       for (let i = 0; i < count; i++) long.add(Buffer.from(`string ${i}`));
-      const outcome = decodeForwardAnswer(
-        encodeForwardAnswer({ kind: 'done', version: { stamp: 1, actor: 1 }, reply: long }),
-      );
-      assert.ok(outcome.kind === 'done' && outcome.reply instanceof BulksReply);
-      const { reply: back } = outcome;
+      const outcome = decodeAnswer(encodeForwardAnswer({ stamp: 1, actor: 1 }, new Run(long), true));
+      assert.ok(outcome.kind === 'done' && outcome.result instanceof Run);
+      const { reply: back } = outcome.result;
+      assert.ok(back instanceof BulksReply);
       assert.deepEqual([back.kind, back.count], [kind, count]);
       assert.deepEqual(Buffer.concat(back.chunks()), Buffer.concat(long.chunks()));
     }
@@ -189,6 +234,7 @@ void test('what is cut, longer or changed is damage or another message, never a 
   const encoded = encodeForward({
     isResp3: false,
     isExec: true,
+    isCompact: true,
     leftMs: 5_000,
     learner: 2,
     row: '\u0001\u0002\u0000key\u0000',
@@ -201,7 +247,7 @@ void test('what is cut, longer or changed is damage or another message, never a 
   assert.throws(() => decodeForward(Buffer.concat([encoded, Buffer.from('x')])), DamagedError);
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-      for (const decode of [decodeForward, decodeForwardAnswer]) {
+      for (const decode of [decodeForward, decodeAnswer]) {
         try {
           decode(bytes);
         } catch (thrown) {
@@ -213,7 +259,14 @@ void test('what is cut, longer or changed is damage or another message, never a 
 });
 
 void test('a row of a slot that there is not is damage: it would end the node that looks for its replicas', () => {
-  const given = { leftMs: 1, learner: 0, row: '\u0040\u0000\u0000key\u0000', marks: [], isResp3: false };
+  const given = {
+    leftMs: 1,
+    learner: 0,
+    row: '\u0040\u0000\u0000key\u0000',
+    marks: [],
+    isResp3: false,
+    isCompact: false,
+  };
   const commands = [{ database: 0, args: Args.of('get', 'key') }];
   for (const isExec of [false, true]) {
     assert.throws(() => decodeForward(encodeForward({ ...given, isExec, commands })), DamagedError);

@@ -5,7 +5,9 @@ import { test } from 'node:test';
 import { listCommands } from '../../src/commands/collections/list.ts';
 import type { AnyCommand } from '../../src/dispatch/client.ts';
 import { NotChosen } from '../../src/repl/coordinator/learner-reply.ts';
-import { decodeForwardAnswer } from '../../src/routing/codecs/forward-codec.ts';
+import { runsOf } from '../../src/dispatch/effects/run.ts';
+import { ByteReader } from '../../src/util/byte-cursor.ts';
+import { outcomeOnRow } from '../../src/routing/codecs/forward-codec.ts';
 import { RowHandler } from '../../src/routing/row-handler.ts';
 import { Following } from '../../src/dispatch/following.ts';
 import { ForwardedChange } from '../../src/routing/forwarded-change.ts';
@@ -49,16 +51,14 @@ void test('replies of a change that waits for its replicas are in memory of thei
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,
-    observer: server.observer,
+    collector: server.collector,
   });
-  const { context } = standIn;
   const call = (...words: string[]) => {
     const command = listCommands.find(({ name }) => name === words[0]) as AnyCommand;
     return { command, args: argsOf(words), database: 0 };
   };
   const values = Array.from({ length: 200 }, (_, i) => `value number ${i}`);
-  handler.runOnRow(call('rpush', 'key', ...values), context, ROW, undefined, ballot(1));
-  const state = handler.state as Uint8Array;
+  const { state } = handler.runOnRow(call('rpush', 'key', ...values), standIn, ROW, undefined, ballot(1));
   askNow(replica, { kind: 'accept', row: ROW, ballot: ballot(1), value: state, next: ballot(1) });
   const here = replica.held(ROW)?.value as Uint8Array;
   assert.ok(isDelta(here));
@@ -70,16 +70,20 @@ void test('replies of a change that waits for its replicas are in memory of thei
     submit: () => assert.fail('a change runs once'),
     release: () => undefined,
     postponement: () => assert.fail('no request is tracked'),
-    takesMessages: () => assert.fail('no request is tracked'),
+    publisher: server.publisher,
     forwarder: { outcomes: undefined },
     notChosen: new NotChosen(0),
   };
   const begin = (exec: boolean, ...calls: [ReturnType<typeof call>, ...ReturnType<typeof call>[]]): ForwardedChange => {
     const answer = (payload: Uint8Array): void => {
-      const outcome = decodeForwardAnswer(payload);
-      answers.push(outcome.kind === 'done' ? show(outcome.reply) : outcome.kind);
+      const outcome = outcomeOnRow(
+        new ByteReader(payload).compact(true),
+        { keys: [ROW], stats: server.stats.commands },
+        exec,
+      );
+      answers.push(outcome.kind === 'done' ? runsOf(outcome.result).map(({ reply }) => show(reply)) : outcome.kind);
     };
-    const request = { row: ROW, isResp3: false, isExec: exec, learner: 0, marks: [] };
+    const request = { row: ROW, isResp3: false, isExec: exec, isCompact: true, learner: 0, marks: [] };
     const run = new ForwardedChange(host, { request, calls, deadlineMs: 0, tracked: undefined, answer });
     run.nextState(here, ballot(2));
     return run;
@@ -87,5 +91,5 @@ void test('replies of a change that waits for its replicas are in memory of thei
   const runs = [begin(false, call('lpop', 'key')), begin(true, call('lindex', 'key', '7'), call('rpop', 'key'))];
   overwriteAll(store);
   for (const run of runs) run.done({ kind: 'done', reply: undefined, version: ballot(2) });
-  assert.deepEqual(answers, ['value number 0', ['value number 7', 'value number 199']]);
+  assert.deepEqual(answers, [['value number 0'], ['value number 7', 'value number 199']]);
 });

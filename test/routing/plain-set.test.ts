@@ -29,7 +29,7 @@ void test('the state of a SET is the same by both ways', () => {
       keyspace,
       env: { ...server.env, clock },
       notify: server.notify,
-      observer: server.observer,
+      collector: server.collector,
     },
     undefined,
     policies,
@@ -48,9 +48,9 @@ void test('the state of a SET is the same by both ways', () => {
       const call = { command, args: argsOf(['set', 'key', value]), database: 0 };
       const made = [false, true].map((shapesWrites) => {
         policies.shapesWrites = shapesWrites;
-        const reply = handler.runOnRow(call, client.context, ROW, state, ballot(7));
-        assert.equal(reply, OK);
-        return Buffer.from(handler.state as Uint8Array);
+        const { ran, state: after } = handler.runOnRow(call, client, ROW, state, ballot(7));
+        assert.equal(ran.reply, OK);
+        return { ran, after: Buffer.from(after as Uint8Array) };
       });
       assert.deepEqual(made[0], made[1]);
     }

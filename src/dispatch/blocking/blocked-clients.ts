@@ -16,14 +16,12 @@
  * - A waiter tries one row at a time, the one that has changed, as in Redis.
  */
 
-import { latin1 } from '../../util/bytes.ts';
 import { type Env, monotonicMs, type Timer } from '../../env/env.ts';
 import { rowType, type RowType } from '../../keyspace/rows/head.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { databaseOfHead } from '../../keyspace/rows/row-key.ts';
 import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { type Beyond, NOTHING_BEYOND } from '../cluster/cluster-levels.ts';
@@ -33,7 +31,9 @@ import { ErrorReply, NULL_ARRAY, NullArray, ownBytes, type Reply } from '../../c
 import { asFault } from '../handler-faults.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { CommandObserver } from '../observe/observer.ts';
-import type { NotifyFeed } from '../pubsub/notify-feed.ts';
+import type { Collector } from '../effects/collector.ts';
+import type { Publisher } from '../effects/publisher.ts';
+import { Run, type WrittenKey } from '../effects/run.ts';
 import type { Pause } from '../pause.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { WaitTable } from './wait-table.ts';
@@ -51,8 +51,6 @@ export interface BlockedHost {
   /** The error reply for what a handler or the store threw. */
   errorReplyOf(thrown: unknown): ErrorReply;
   whenDurable(sequence: number): Promise<void>;
-  /** To be called when a view was committed, with a change by this client's command. */
-  committed(view: View, by: Client): void;
 }
 
 /** What it needs of the server. */
@@ -60,7 +58,8 @@ interface WaitingServer {
   readonly env: Env;
   readonly keyspace: Keyspace;
   readonly observer: CommandObserver;
-  readonly notify: NotifyFeed;
+  readonly collector: Collector;
+  readonly publisher: Publisher;
   readonly pause: Pick<Pause, 'over'>;
 }
 
@@ -77,6 +76,8 @@ export interface SharedWaits {
   holdsBack(client: Client, command: AnyCommand, args: Args): Promise<void> | undefined;
   /** The row may have something for its waiters: tries them. */
   serve(row: string): void;
+  /** A client of this node has written these keys. Returns a promise if its reply must wait until their waiters are served. */
+  wake(written: readonly WrittenKey[]): Promise<void> | undefined;
   /** A row was changed at some node, and now has this type (DELETED: it does not exist). */
   heard(row: string, type: RowType): void;
   /** The row may have changed without a notice: reads it soon. */
@@ -118,6 +119,8 @@ export class Waiter {
   retry: { readonly atMs: number; readonly timer: Timer } | undefined = undefined;
   /** On the monotonic clock, in ms; Infinity: it waits for ever. */
   untilMs = Number.POSITIVE_INFINITY;
+  /** When it began to wait, on the monotonic clock. */
+  sinceUs = 0;
   /** A row is being tried at another node: the wait may end without an element only after that. */
   isTrying = false;
   /** Rows that changed while another one was tried. */
@@ -234,26 +237,28 @@ export class BlockedClients {
     this.byClient.set(client, waiter);
     client.connection.isBlocked = true;
     this.table.add(waiter, this.namesOf(waiter));
+    waiter.sinceUs = this.server.env.clock.monotonicUs();
     waiter.untilMs = this.nowMs() + timeoutMs;
     this.setTimer(waiter);
     this.server.observer.parked(client, waiter.command, waiter.args);
   }
 
-  /** A view was committed: serves the waiters of the rows that it changed. */
-  committed(view: View): void {
+  /** A view that flushes or swaps databases was committed. `wake` follows. */
+  databasesChanged(view: View): void {
     const { table } = this;
     if (view.databases !== undefined) this.renameRows();
-    if (view.flushes.size > 0) {
-      for (const name of table.rows()) {
-        if (view.flushes.has(databaseOfHead(Buffer.from(name.slice(0, 3), 'latin1')))) table.changed(name);
-      }
+    for (const name of table.rows()) {
+      if (view.flushes.has(databaseOfHead(Buffer.from(name.slice(0, 3), 'latin1')))) table.changed(name);
     }
-    const { rows, rowCount } = view;
-    for (let i = 0; i < rowCount; i++) {
-      const row = rows[i] as Row;
-      if (row.dirty) table.changed(latin1(row.head, 0, row.headLength));
-    }
+  }
+
+  /** Serves the waiters of the keys that a run has written. In a cluster that takes time, until the promise resolves. */
+  wake(run: Run): Promise<void> | undefined {
+    const written = run.parts.length === 0 ? run.written : run.parts.flatMap((part) => part.written);
+    if (this.shared?.isShared === true) return written.length === 0 ? undefined : this.shared.wake(written);
+    for (const { row } of written) this.table.changed(row);
     this.serve();
+    return undefined;
   }
 
   /** A row has changed, here or at another node. */
@@ -300,15 +305,26 @@ export class BlockedClients {
     }
   }
 
-  /** Ends a waiter with its element, or with an error. `workUs`: the time it took to get it, of which `blockedUs` held up other clients. */
-  end(waiter: Waiter, reply: Reply, workUs = 0, sequence = 0, blockedUs = workUs): void {
-    if (!this.table.remove(waiter)) return;
+  /** Ends a waiter with the run that has found its element. Returns what `Publisher.publish` does. */
+  end(waiter: Waiter, run: Run, sequence = 0): Promise<void> | undefined {
+    if (!this.table.remove(waiter)) return undefined;
     const { client, command, args } = waiter;
-    const { server } = this;
-    server.observer.after(client, command, args, server.env.clock.monotonicUs() - workUs, reply, workUs, blockedUs);
+    const { env, publisher, observer } = this.server;
+    const { reply, workUs, wasElsewhere } = run;
+    // An invalidation must follow the reply.
+    client.connection.isBlocked = false;
+    const served = publisher.publish(client, command, args, run, waiter.sinceUs);
+    observer.after(client, command, args, env.clock.monotonicUs() - workUs, reply, workUs, wasElsewhere ? 0 : workUs);
     this.forget(waiter);
-    if (sequence === 0) waiter.answer(reply);
-    else void this.host?.whenDurable(sequence).then(() => waiter.answer(reply));
+    const due = sequence === 0 ? served : this.host?.whenDurable(sequence);
+    if (due === undefined) waiter.answer(reply);
+    else void due.then(() => waiter.answer(reply));
+    return served;
+  }
+
+  /** Ends a waiter without an element. */
+  endEmpty(waiter: Waiter, reply: Reply): void {
+    void this.end(waiter, new Run(reply));
   }
 
   /** Serves the waiters of every changed row, until there is none left. */
@@ -361,7 +377,7 @@ export class BlockedClients {
       this.changed(row);
     };
     miss.load().then(goOn, (thrown: unknown) => {
-      this.end(waiter, (this.host as BlockedHost).errorReplyOf(thrown));
+      this.endEmpty(waiter, (this.host as BlockedHost).errorReplyOf(thrown));
       goOn();
     });
   }
@@ -377,21 +393,20 @@ export class BlockedClients {
     const row = view.rowIn(args.bytes, args.starts[at] as number, args.ends[at] as number);
     const gone = waiter.notice(row.live ? row.type : rowType.DELETED);
     if (!row.live || row.type !== blocks.type) {
-      if (gone !== undefined) this.end(waiter, ownBytes(gone));
+      if (gone !== undefined) this.endEmpty(waiter, ownBytes(gone));
       return;
     }
-    let reply: Reply;
+    const run = new Run();
     let sequence = 0;
     let isCommitting = false;
     try {
       const words = blocks.only(args, at);
-      reply = command.run?.(view, words, client.context) as Reply;
+      const reply = server.collector.run(run, view, command, words, client.context, 'all') as Reply;
       if (isNothing(reply)) {
         this.retryIn(waiter, blocks.readyInMs?.(view, words));
         return;
       }
-      reply = ownBytes(reply);
-      if (server.notify.isActive) server.notify.collect(view, command, words);
+      run.reply = ownBytes(reply);
       isCommitting = true;
       const written = command.access === 'read' ? 0 : server.keyspace.commit(view);
       sequence = Math.max(view.sequenceSeen, written);
@@ -399,11 +414,11 @@ export class BlockedClients {
       if (thrown instanceof Miss) throw thrown;
       const fault = isCommitting ? thrown : asFault(thrown, command.name, server.env.log);
       const error = (this.host as BlockedHost).errorReplyOf(fault);
-      this.end(waiter, blocks.failed?.(error) ?? error);
+      this.endEmpty(waiter, blocks.failed?.(error) ?? error);
       return;
     }
-    this.end(waiter, reply, server.env.clock.monotonicUs() - startUs, sequence);
-    this.host?.committed(view, client);
+    run.workUs = server.env.clock.monotonicUs() - startUs;
+    void this.end(waiter, run, sequence);
   }
 
   /** The rows that a waiter waits for, in the order of its `places`. */
@@ -455,7 +470,7 @@ export class BlockedClients {
   /** Ends a waiter without an element, once the present try has brought none. */
   private endWithout(waiter: Waiter, reply: Reply): void {
     if (waiter.isTrying) waiter.ending ??= reply;
-    else this.end(waiter, reply);
+    else this.endEmpty(waiter, reply);
   }
 
   private remove(waiter: Waiter): void {

@@ -5,9 +5,10 @@ import type { Reply, ErrorReply } from '../../commands/reply.ts';
 import type { CommandTable } from '../../commands/table.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { hook } from '../../util/hooks.ts';
-import type { AnyCommand, Client, ClientContext, QueuedCommand } from '../client.ts';
+import type { AnyCommand, Client, ClientContext, QueuedCommand, QueuedRun } from '../client.ts';
 import type { PendingReply } from '../pending-reply.ts';
 import type { Server } from '../server-state.ts';
+import type { Run } from '../effects/run.ts';
 
 /** What routing needs of the dispatcher. */
 export interface ClusterDeps {
@@ -15,10 +16,10 @@ export interface ClusterDeps {
   readonly table: CommandTable<ClientContext>;
   /** Calls `run` once the client may run the command, with the command's own name. Resolves to the error if it may not. */
   admit(client: Client, args: Args, run: (command: AnyCommand, args: Args) => Promise<Reply>): Promise<Reply>;
-  /** Resolves to the reply in `promised`, or to an error reply if `promised` rejects. */
-  orError(promised: Promise<Reply>): Promise<Reply>;
+  /** Resolves to the result of `promised`, or to an error reply if it rejects. */
+  orError<T>(promised: Promise<T>): Promise<T | Run>;
   /** Runs a command from a MULTI queue that touches no key. */
-  runLocally(queued: QueuedCommand, context: ClientContext): Reply | Promise<Reply>;
+  runLocally(queued: QueuedCommand, context: ClientContext): QueuedRun;
 }
 
 /** A client's command, with a copy of its arguments. */

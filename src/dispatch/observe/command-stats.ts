@@ -134,6 +134,7 @@ export class CommandStat {
 /** One `CommandStat` for each command, subcommands separately. */
 export class CommandStats {
   private readonly byCommand = new Map<Command<never>, CommandStat>();
+  private byName = new Map<string, CommandStat>();
   /** The same command often comes several times in a row. */
   private lastCommand: Command<never> | undefined = undefined;
   private lastStat = new CommandStat('');
@@ -147,6 +148,11 @@ export class CommandStats {
         this.byCommand.set(subcommand, new CommandStat(`${command.name}|${subcommand.name}`));
       }
     }
+    this.byName = new Map(Array.from(this.byCommand.values(), (stat) => [stat.name, stat]));
+  }
+
+  named(fullName: string): CommandStat | undefined {
+    return this.byName.get(fullName);
   }
 
   of(command: Command<never>): CommandStat {

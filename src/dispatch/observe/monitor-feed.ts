@@ -2,7 +2,7 @@
 
 import { latin1 } from '../../util/bytes.ts';
 import type { Args } from '../../commands/args.ts';
-import type { Client } from '../client.ts';
+import type { AnyCommand, Client } from '../client.ts';
 import type { ClientConnection } from '../client-connection.ts';
 import type { RenamedCommands } from '../renamed-commands.ts';
 import { hiddenWords } from './hidden-words.ts';
@@ -37,11 +37,18 @@ export class MonitorFeed {
 
   /** Sends the line to every watcher. `timeUs` since 1970. */
   show(client: MonitoredClient, args: Args, timeUs: number): void {
-    const text = monitorLine(client, args, timeUs, this.server.renamed);
+    this.send(monitorLine(client, args, timeUs, this.server.renamed));
+  }
+
+  send(text: string): void {
     for (const send of this.members.values()) send(text);
     const line = new SimpleString(text);
     for (const watcher of this.watchers) watcher.connection.push(line);
   }
+}
+
+export function isMonitored({ flags }: AnyCommand): boolean {
+  return !flags.includes('skip_monitor') && !flags.includes('admin');
 }
 
 /** What MONITOR shows of the client that sent a command. */

@@ -5,12 +5,9 @@
 
 import type { Args } from '../../commands/args.ts';
 import type { WaitSums } from '../../background/background-budget.ts';
-import type { ScriptTrace } from '../scripts/script-trace.ts';
+import type { ScriptCalls } from '../effects/run.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import type { ErrorReply, Reply } from '../../commands/reply.ts';
-
-/** Marks a command whose time `worked` has already reported, on this or another node. */
-export const TOLD = -1;
 
 export interface CommandObserver {
   /** The times of the replies to commands on data, for the budget of background jobs. */
@@ -34,17 +31,12 @@ export interface CommandObserver {
     blockedUs?: number,
   ): number;
   /**
-   * The command has kept this node busy for so long as part of a transaction, perhaps for a client of another node. `after`
-   * follows where the client is, with `TOLD` for its time.
-   */
-  worked(client: Client, command: AnyCommand, args: Args, workUs: number): void;
-  /**
    * A blocking command has found nothing and waits; `after` follows when it has ended, unless its client leaves
    * first.
    */
   parked(client: Client, command: AnyCommand, args: Args): void;
-  /** A script has ended; `after` follows for the command that ran it. */
-  traced(trace: ScriptTrace): void;
+  /** A script has made these calls; `after` follows for the command that ran it. */
+  called(calls: readonly ScriptCalls[]): void;
   /** A command was refused before it ran: unknown, wrong arity, not authenticated, … */
   rejected(client: Client, command: AnyCommand | undefined, error: ErrorReply): void;
 }

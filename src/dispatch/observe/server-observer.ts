@@ -12,7 +12,7 @@ import { eventText, mayHaveTakenEffect } from './command-events.ts';
 import type { CommandStat } from './command-stats.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { LatencyMonitor } from './latency-monitor.ts';
-import type { MonitorFeed } from './monitor-feed.ts';
+import { isMonitored, type MonitorFeed } from './monitor-feed.ts';
 import type { Pause } from '../pause.ts';
 import type { RenamedCommands } from '../renamed-commands.ts';
 import type { CommandLog } from './slowlog-ring.ts';
@@ -24,7 +24,7 @@ import type { Args } from '../../commands/args.ts';
 import type { AnyCommand, Client } from '../client.ts';
 import { hiddenWords } from './hidden-words.ts';
 import { isWrite, mayReplicate } from '../../commands/command.ts';
-import type { ScriptTrace } from '../scripts/script-trace.ts';
+import type { ScriptCalls } from '../effects/run.ts';
 import type { CommandObserver } from './observer.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import type { ServerStats } from './server-stats.ts';
@@ -32,9 +32,6 @@ import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
 
 /** Words at the start of a line in an HTTP request, as the error for an unknown command quotes them. */
 const HTTP_WORDS = /^ERR unknown command '(?:post|host:)'/i;
-
-/** The client that MONITOR shows for the commands of scripts. */
-const SCRIPT = { peer: 'lua' } as const;
 
 /** A command that runs for this long is named as the cause of a long tick. */
 const NAMED_US = 1_000;
@@ -134,7 +131,7 @@ export class ServerObserver implements CommandObserver {
     return endUs;
   }
 
-  worked(client: Client, command: AnyCommand, args: Args, workUs: number, blockedUs = workUs): void {
+  private worked(client: Client, command: AnyCommand, args: Args, workUs: number, blockedUs = workUs): void {
     const { slowlog, stats } = this.server;
     if (!slowlog.takes(workUs) || command.flags.includes('skip_slowlog')) return;
     stats.commands.of(command).slowUs += blockedUs;
@@ -152,7 +149,7 @@ export class ServerObserver implements CommandObserver {
     const waiters = new Set([client.id, ...keys.map((i) => latin1(args.at(i)))]);
     const request = {
       ...times,
-      workUs: times.workUs === undefined ? undefined : Math.max(0, Math.round(times.workUs)),
+      workUs: times.workUs === undefined ? undefined : Math.round(times.workUs),
       waits: waits.since(times.startUs, waiters),
       time: Math.floor(env.clock.wallMs() / 1000),
       peer: client.connection.peer,
@@ -202,25 +199,17 @@ export class ServerObserver implements CommandObserver {
     log.record(args, entry, hiddenWords(args, this.server.renamed));
   }
 
-  traced({ line, calls }: ScriptTrace): void {
-    const { server } = this;
-    const { monitors } = server;
-    if (line !== undefined) monitors.show(line.client, line.args, server.wallClockUs.now());
-    for (const { command, stat, args, database, tookUs, times, outcome } of calls) {
-      if (outcome === 'rejected') {
-        stat.rejected += times;
-        continue;
-      }
-      server.stats.commandsRun += times;
-      stat.record(tookUs, outcome === 'failed', this.isTracking, times);
-      if (args === undefined || command.flags.includes('skip_monitor') || command.flags.includes('admin')) continue;
-      monitors.show({ database, connection: SCRIPT }, args, server.wallClockUs.now());
+  called(all: readonly ScriptCalls[]): void {
+    for (const { stat, calls, failed, rejected, totalUs } of all) {
+      stat.rejected += rejected;
+      stat.failed += failed;
+      this.server.stats.commandsRun += calls;
+      if (calls > 0) stat.record(Math.round(totalUs / calls), false, this.isTracking, calls);
     }
   }
 
   private monitor(client: Client, command: AnyCommand, args: Args): void {
-    if (command.flags.includes('skip_monitor') || command.flags.includes('admin')) return;
-    this.server.monitors.show(client, args, this.server.wallClockUs.now());
+    if (isMonitored(command)) this.server.monitors.show(client, args, this.server.wallClockUs.now());
   }
 
   /**

@@ -4,7 +4,6 @@ import { keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { Args } from '../../commands/args.ts';
 import type { CommandRow } from '../../commands/command.ts';
 import type { EventLetter, PutEvent, TouchedRow } from '../../commands/events.ts';
-import type { ScriptTrace } from '../scripts/script-trace.ts';
 import type { TopicKind } from './pubsub-topics.ts';
 import { memberCopy } from '../../commands/collections/member-key.ts';
 
@@ -51,9 +50,14 @@ export function eventMask(letters: string): number {
 }
 
 /** Something that others learn of once the command's changes are committed. */
-export type Note = KeyNote | Publication | ScriptTrace;
+export type Note = KeyNote | Publication | MonitorLine;
 
-/** A message published by a script, copied. */
+/** A script, or a command that it has called, as MONITOR shows it. */
+export interface MonitorLine {
+  readonly line: string;
+}
+
+/** A message published by a script or an EXEC, copied. */
 export interface Publication {
   readonly kind: TopicKind;
   readonly channel: Uint8Array;
@@ -72,10 +76,18 @@ export interface KeyNote {
   readonly fields?: readonly Uint8Array[];
 }
 
-export const NO_NOTES: readonly Note[] = [];
-
 export function isPublication(note: Note): note is Publication {
   return 'channel' in note;
+}
+
+/** Whether the node that has run the command publishes the note, rather than the client's node. */
+export function isAnnounced(note: Note): boolean {
+  return !isPublication(note);
+}
+
+/** Whether the note is a keyspace event other than `keymiss`. */
+export function isOfChange(note: Note): note is KeyNote {
+  return 'event' in note && note.letter !== 'm';
 }
 
 /**
@@ -83,7 +95,7 @@ export function isPublication(note: Note): note is Publication {
  * added only if `mask` asks for them, because notes may be sent to other nodes.
  */
 export function addNotes(
-  notes: Note[],
+  notes: { addNote(note: Note): void },
   command: CommandRow,
   args: Args,
   touched: readonly TouchedRow[],
@@ -92,7 +104,7 @@ export function addNotes(
   const put: PutEvent = (letter, event, { row, database }, fields) => {
     if ((eventClass[letter] & OVERWRITES & ~mask) !== 0) return;
     const note = { letter, event, database, key: keyOfHead(row.head.subarray(0, row.headLength)) };
-    notes.push(fields === undefined || (mask & FIELD_CHANNELS) === 0 ? note : { ...note, fields: fields() });
+    notes.addNote(fields === undefined || (mask & FIELD_CHANNELS) === 0 ? note : { ...note, fields: fields() });
   };
   for (const one of touched) {
     if (one.wasExpired) put('x', 'expired', one);

@@ -1,6 +1,6 @@
 /**
- * Keyspace notifications: events of commands are kept until the changes are committed, then published to subscribers
- * of this node.
+ * Keyspace notifications: the events of a command stay in its run until the changes are committed, and are then
+ * published to subscribers of this node.
  *
  * ```
  * __keyspace@0__:key    the name of the event        flag K
@@ -20,25 +20,17 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { Args } from '../../commands/args.ts';
 import type { AnyCommand } from '../client.ts';
-import {
-  addNotes,
-  CHANNELS,
-  eventClass,
-  eventMask,
-  type KeyNote,
-  type Note,
-  type Publication,
-} from './notify-events.ts';
+import { addNotes, CHANNELS, eventClass, eventMask, type KeyNote, type Note } from './notify-events.ts';
 import type { TouchedRow } from '../../commands/events.ts';
-import type { ScriptTrace } from '../scripts/script-trace.ts';
+import type { Run } from '../effects/run.ts';
 import type { PubSubFeed } from './pubsub-feed.ts';
 import { topicKind } from './pubsub-topics.ts';
 import { Emitter } from '../../util/emitter.ts';
 import { memberCopy } from '../../commands/collections/member-key.ts';
-import { type RowType, shownType } from '../../keyspace/rows/head.ts';
+import type { RowType } from '../../keyspace/rows/head.ts';
 import { tellFields } from './notify-fields.ts';
 
-/** A row before one of the commands of an EXEC. */
+/** A row before a command. */
 interface RowBefore {
   /** -1 if the row was unchanged. */
   readonly changes: number;
@@ -50,6 +42,8 @@ interface RowBefore {
   readonly lastDropped: object | undefined;
 }
 
+export type RowsBefore = ReadonlyMap<Row, RowBefore>;
+
 const NONE: readonly never[] = [];
 
 export class NotifyFeed {
@@ -57,17 +51,14 @@ export class NotifyFeed {
   isForOthers = false;
   private mask = 0;
   private readonly pubsub: PubSubFeed;
-  private readonly traced: (trace: ScriptTrace) => void;
-  /** Events of commands that have run but are not committed yet. */
-  private notes: Note[] = [];
+  private readonly monitors: { send(line: string): void };
 
   /** Passes each event on to other nodes (wiring/machine-events.ts). */
   readonly relay = new Emitter<[channel: Uint8Array, message: Uint8Array]>();
 
-  /** `traced`: a script has ended, and its changes are committed. */
-  constructor(options: { pubsub: PubSubFeed; traced(trace: ScriptTrace): void }) {
-    this.pubsub = options.pubsub;
-    this.traced = (trace) => options.traced(trace);
+  constructor(pubsub: PubSubFeed, monitors: NotifyFeed['monitors']) {
+    this.pubsub = pubsub;
+    this.monitors = monitors;
   }
 
   /** `letters`: `notify-keyspace-events`. */
@@ -93,21 +84,10 @@ export class NotifyFeed {
     return topics.count(topicKind.CHANNEL) > 0 || topics.count(topicKind.PATTERN) > 0;
   }
 
-  /** Keeps a message, or what a script runs, until the present commit. */
-  keep(note: Publication | ScriptTrace): void {
-    this.notes.push(note);
-  }
-
-  /** Drops what was kept: the command runs again from the start. */
-  clear(): void {
-    if (this.notes.length > 0) this.notes = [];
-  }
-
-  /** To be called before each of several commands that share a view. The result gathers the rows that the command uses. */
-  mark(view: View): ReadonlyMap<Row, RowBefore> {
+  /** To be called before a command. The result gathers the rows that the command uses. */
+  mark(view: View): RowsBefore {
     const before = new Map<Row, RowBefore>();
-    view.onRow = (row) => {
-      if (before.has(row)) return;
+    view.uses.onRow = (row) => {
       const { staged = NONE, dropped = NONE } = row.elements ?? {};
       before.set(row, {
         changes: row.dirty ? row.changes : -1,
@@ -121,59 +101,39 @@ export class NotifyFeed {
     return before;
   }
 
-  /** To be called after a command has run over its view, before the commit. `before`: the result of `mark`. */
-  collect(view: View, command: AnyCommand, args: Args, before?: ReadonlyMap<Row, RowBefore>): void {
-    view.onRow = undefined;
-    if (command.runs !== undefined) return;
+  /** Adds the events of a command that has run over its view. `before`: the result of `mark`. */
+  collect(run: Run, view: View, command: AnyCommand, args: Args, before: RowsBefore): void {
+    view.uses.onRow = undefined;
     const touched: TouchedRow[] = [];
-    for (const row of before?.keys() ?? view.rows.slice(0, view.rowCount)) {
-      const known = before?.get(row);
-      const isPast = isPastBefore(row, view.expiryMs);
-      const wasLive = known?.isLive ?? (row.counted && !isPast);
-      if (row.dirty && row.changes !== known?.changes) {
-        const wasExpired = row.counted && isPast && !row.isExpiryNoted;
+    for (const [row, known] of before) {
+      const wasLive = known.isLive;
+      if (row.dirty && row.changes !== known.changes) {
+        const wasExpired = row.counted && isPastBefore(row, view.expiryMs) && !row.isExpiryNoted;
         const { staged = NONE, dropped = NONE } = row.elements ?? {};
         touched.push({
           row,
           database: logicalOf(view, row),
           wasLive,
-          hadDeadline: wasLive && (known?.expiresAtMs ?? row.before.expiresAtMs) !== 0,
+          hadDeadline: wasLive && known.expiresAtMs !== 0,
           wasExpired,
-          typeBefore: known?.type ?? shownType(row.before.type),
+          typeBefore: known.type,
           lostFields: row.lostFields ?? NONE,
           affectedFields: row.affectedFields ?? NONE,
-          changes: known === undefined ? staged : staged.slice(known.staged),
-          hasDropped: dropped.length > 0 && dropped.at(-1) !== known?.lastDropped,
+          changes: staged.slice(known.staged),
+          hasDropped: dropped.length > 0 && dropped.at(-1) !== known.lastDropped,
         });
         row.isExpiryNoted = true;
         row.lostFields = row.affectedFields = undefined;
       }
-      if (!wasLive) this.collectMiss(view, command, row);
+      if (!wasLive) this.collectMiss(run, view, command, row);
     }
-    if (touched.length > 0) addNotes(this.notes, command, args, touched, { nowMs: view.expiryMs, mask: this.mask });
-  }
-
-  /** Puts back what was collected before the command was paused. */
-  restore(notes: readonly Note[]): void {
-    this.notes = [...notes];
-  }
-
-  /** Returns what was collected, and forgets it. */
-  take(): readonly Note[] {
-    const { notes } = this;
-    if (notes.length > 0) this.notes = [];
-    return notes;
-  }
-
-  /** What was collected is committed: publishes it. */
-  committed(): void {
-    if (this.notes.length > 0) this.publish(this.take());
+    if (touched.length > 0) addNotes(run, command, args, touched, { nowMs: view.expiryMs, mask: this.mask });
   }
 
   publish(notes: readonly Note[]): void {
     for (const note of notes) {
       if ('channel' in note) this.pubsub.publish(note.kind, note.channel, note.message);
-      else if ('calls' in note) this.traced(note);
+      else if ('line' in note) this.monitors.send(note.line);
       else this.tell(note);
     }
   }
@@ -199,11 +159,10 @@ export class NotifyFeed {
     if (isGone) this.tell({ letter: 'g', event: 'del', ...about });
   }
 
-  private collectMiss(view: View, command: AnyCommand, row: Row): void {
-    if ((this.mask & eventClass.m) === 0) return;
-    if (!(command.tellsMisses ?? command.access === 'read')) return;
+  private collectMiss(run: Run, view: View, command: AnyCommand, row: Row): void {
+    if ((this.mask & eventClass.m) === 0 || !(command.tellsMisses ?? command.access === 'read')) return;
     const key = keyOfHead(row.head.subarray(0, row.headLength));
-    this.notes.push({ letter: 'm', event: 'keymiss', key, database: logicalOf(view, row) });
+    run.addNote({ letter: 'm', event: 'keymiss', key, database: logicalOf(view, row) });
   }
 
   private tell(note: KeyNote): void {

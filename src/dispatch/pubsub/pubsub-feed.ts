@@ -25,6 +25,8 @@ import { type TopicKind, topicKind, Topics } from './pubsub-topics.ts';
 import { notice } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
 import { hook, type Hooked, type Hooks } from '../../util/hooks.ts';
+import { copyOf } from '../../util/bytes.ts';
+import type { Run } from '../effects/run.ts';
 
 const MESSAGE = Buffer.from('message');
 const PATTERN_MESSAGE = Buffer.from('pmessage');
@@ -82,9 +84,10 @@ export class PubSubFeed {
     return this.deliver(kind, channel, message);
   }
 
-  /** The reply to a script's PUBLISH, which is sent only later. Throws `CommandError` as `publish` does. */
-  reach(kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {
+  /** Like `publish`, inside a script or an EXEC: the message leaves with the other effects of the run, if at all. */
+  publishWith(run: Run, kind: TopicKind, channel: Uint8Array, message: Uint8Array): number {
     this.checkLength(channel, message);
+    run.addNote({ kind, channel: copyOf(channel), message: copyOf(message) });
     const { topics } = this;
     let told = topics.subscribersOf(kind, channel)?.size ?? 0;
     if (kind !== topicKind.SHARD) topics.eachMatch(channel, (_pattern, subscribers) => (told += subscribers.size));

@@ -12,18 +12,18 @@
  * changes may have been missed it is told to forget everything.
  *
  * Invariants:
- * - A client is noted for a key before it reads the key, so that no change is missed.
+ * - No change is missed: if a key may have changed while it was being read, its client is told at once.
  * - The table has at most `tracking-table-max-keys` keys: a key that is evicted is invalidated.
  * - A client gets messages about its own changes after the reply of that command; in a cluster, all messages that
  *   arrive during a command.
  */
 
-import { latin1 } from '../../util/bytes.ts';
+import { bytesOf, latin1 } from '../../util/bytes.ts';
 import { keyOfHead } from '../../keyspace/rows/row-key.ts';
-import type { View } from '../../keyspace/rows/view.ts';
-import type { Row } from '../../keyspace/rows/row.ts';
-import type { Args } from '../../commands/args.ts';
-import type { AnyCommand, Client } from '../client.ts';
+import type { Clock } from '../../env/env.ts';
+import type { Client, QueuedCommand } from '../client.ts';
+import type { Run } from '../effects/run.ts';
+import { RecentChanges } from './recent-changes.ts';
 import type { InvalidKeys, Tracking } from './tracking.ts';
 import { PushReply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
@@ -60,6 +60,7 @@ export class TrackingFeed {
   /** By key: ids of the clients that have read it. */
   private readonly readers = new Map<string, Set<number>>();
   private readonly prefixes = new Map<string, Prefix>();
+  private readonly recent: RecentChanges;
   private maxKeys = 0;
   /** Number of clients noted, over all keys. */
   items = 0;
@@ -67,14 +68,19 @@ export class TrackingFeed {
   private isFlushPlanned = false;
 
   /** `all`: every client by its id. `mayTell`: whether a client may learn the name of a key that it has not read. */
-  constructor(hooks: Hooks, all: ReadonlyMap<number, Client>, mayTell: TrackingFeed['mayTell']) {
+  constructor(hooks: Hooks, clock: Clock, all: ReadonlyMap<number, Client>, mayTell: TrackingFeed['mayTell']) {
     this.sharedHook = hooks.use(SHARED_CHANGES);
+    this.recent = new RecentChanges(clock);
     this.mayTell = mayTell;
     this.all = all;
   }
 
   get shared(): SharedChanges | undefined {
     return this.sharedHook.provider;
+  }
+
+  private get isShared(): boolean {
+    return this.shared?.isShared === true;
   }
 
   /** `tracking-table-max-keys`; 0: no limit. */
@@ -118,11 +124,13 @@ export class TrackingFeed {
     }
     if (this.clients.size > 0) return;
     this.forgetReaders();
+    this.recent.noteAny();
     this.shared?.stop();
   }
 
   /** Any key may have changed: clients that may remember some are told to forget everything. */
   anyChanged(): void {
+    this.recent.noteAny();
     this.forgetReaders();
     for (const client of this.clients) {
       const tracking = client.tracking as Tracking;
@@ -131,48 +139,29 @@ export class TrackingFeed {
     }
   }
 
-  /** To be called before a command of a tracking client reads its keys. */
-  note(client: Client, command: AnyCommand, args: Args): void {
-    if (command.flags.includes('readonly') && command.runs === undefined) this.noteKeysOf(client, command, args);
+  /** Remembers the keys that a command has read after `sinceUs`, and invalidates those that it has written. */
+  ran(client: Client, call: QueuedCommand, run: Run, sinceUs: number): void {
+    if (client.tracking !== undefined && hasRead(call, run)) this.noteRead(client, client.tracking, call, sinceUs);
+    if (this.isShared) return;
+    for (const { row, isSeen } of run.written) if (isSeen) this.changed(keyOfHead(bytesOf(row)), client);
   }
 
-  /** Like `note`, for a command that also runs on other nodes. For a script it notes all declared keys. */
-  noteShared(client: Client, command: AnyCommand, args: Args): void {
-    if (command.runs === 'queue')
-      for (const queued of client.queue ?? []) this.note(client, queued.command, queued.args);
-    else if (command.runs !== undefined) this.noteKeysOf(client, command, args);
-    else this.note(client, command, args);
-  }
-
-  private noteKeysOf(client: Client, command: AnyCommand, args: Args): void {
-    this.noteKeys(
-      client,
-      keyIndexes(command, args).map((i) => args.text(i)),
-    );
-  }
-
-  /** Before keys, a byte a character, are read for a client that may track. */
-  noteKeys(client: Client, keys: readonly string[]): void {
-    const { tracking } = client;
-    if (tracking === undefined || tracking.isBroadcast) return;
-    if ((tracking.isOptIn && !tracking.isNamed) || (tracking.isOptOut && tracking.isNamed)) return;
-    for (const key of keys) this.remember(client, key);
+  private noteRead(client: Client, tracking: Tracking, { command, args }: QueuedCommand, sinceUs: number): void {
+    if (tracking.isBroadcast || (tracking.isOptIn && !tracking.isNamed) || (tracking.isOptOut && tracking.isNamed))
+      return;
+    for (const i of keyIndexes(command, args)) {
+      const key = args.text(i);
+      if (this.isShared && this.recent.mayHaveChanged(key, sinceUs)) this.tell(client, [bytesOf(key)], client);
+      else this.remember(client, key);
+    }
     tracking.mayRemember = true;
     if (this.maxKeys > 0) this.makeRoom();
-  }
-
-  /** A view was committed. `by`: the client whose command it was. */
-  committed(view: View, by: Client | undefined): void {
-    if (view.flushes.size > 0 || view.databases !== undefined) this.flushed(by);
-    for (let i = 0; i < view.rowCount; i++) {
-      const row = view.rows[i] as Row;
-      if (row.dirty && row.isSeen) this.changed(keyOfHead(row.head.subarray(0, row.headLength)), by);
-    }
   }
 
   /** A key has changed. */
   changed(key: Uint8Array, by: Client | undefined): void {
     const text = latin1(key);
+    if (this.isShared) this.recent.note(text);
     const readers = this.readers.get(text);
     if (readers !== undefined) {
       this.forget(text, readers);
@@ -196,7 +185,7 @@ export class TrackingFeed {
   // --- telling -----------------------------------------------------------------------------------------------------
 
   /** Everything has changed. */
-  private flushed(by: Client | undefined): void {
+  flushed(by: Client | undefined): void {
     this.forgetReaders();
     for (const client of this.clients) this.tell(client, null, by);
   }
@@ -251,7 +240,7 @@ export class TrackingFeed {
 
   /** In a cluster a read is in progress for some time: what comes meanwhile may be about what it is going to show. */
   private push({ connection }: Client, push: PushReply, isOwn: boolean): void {
-    if (isOwn || this.shared?.isShared === true) connection.pushBehind(push);
+    if (isOwn || this.isShared) connection.pushBehind(push);
     else connection.push(push);
   }
 
@@ -282,6 +271,11 @@ export class TrackingFeed {
       this.changed(Buffer.from(key, 'latin1'), undefined);
     }
   }
+}
+
+/** As in Redis 7.0, a script that reads anything counts as a read of all the keys that it has declared. */
+function hasRead({ command }: QueuedCommand, { readsNothing }: Run): boolean {
+  return command.runs === undefined ? command.flags.includes('readonly') : command.runs !== 'queue' && !readsNothing;
 }
 
 function reportBroken({ protocol, connection }: Client, tracking: Tracking): void {

@@ -30,7 +30,7 @@ export class CallPace {
   private calls = 0;
   /** The duration of the last call that was timed. */
   tookUs = 0;
-  /** Where in its script's trace the last call was noted. */
+  /** Where among the calls of its run the last one was counted. */
   notedAt = 0;
 
   isNextTimed(): boolean {
@@ -46,6 +46,8 @@ export interface KnownCommand {
   readonly fullName: string;
   readonly isAllowed: boolean;
   readonly isWriting: boolean;
+  /** Whether CLIENT TRACKING takes it for a read. */
+  readonly isTracked: boolean;
   readonly mayReplicate: boolean;
   readonly publishes: TopicKind | undefined;
   readonly readsWhole: boolean;
@@ -88,6 +90,7 @@ export class ScriptCommands {
       fullName: lower === command.name ? lower : `${lower}|${command.name}`,
       isAllowed: !command.flags.includes('noscript') && command.unwrap === undefined,
       isWriting: isWrite(command),
+      isTracked: command.flags.includes('readonly'),
       mayReplicate: mayReplicate(command),
       publishes: PUBLISHING.get(command.name),
       readsWhole: readsWhole(command),

@@ -10,7 +10,7 @@
  * is called again over the same view, with everything staged there, the script is resumed.
  */
 
-import { copyOf, latin1 } from '../../util/bytes.ts';
+import { latin1 } from '../../util/bytes.ts';
 import type { Env } from '../../env/env.ts';
 import { budget } from '../../util/budget.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
@@ -27,19 +27,18 @@ import { checkReply } from '../handler-faults.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
 import { RetryableMiss, type ScriptWorld } from './lua-redis.ts';
 import { NO_CONNECTION } from '../no-connection.ts';
-import type { MonitorFeed } from '../observe/monitor-feed.ts';
-import type { NotifyFeed } from '../pubsub/notify-feed.ts';
+import { isMonitored, type MonitorFeed, monitorLine } from '../observe/monitor-feed.ts';
+import type { Collector } from '../effects/collector.ts';
+import type { Run, ScriptCalls } from '../effects/run.ts';
 import type { PubSubFeed } from '../pubsub/pubsub-feed.ts';
 import type { TopicKind } from '../pubsub/pubsub-topics.ts';
-import type { TrackingFeed } from '../pubsub/tracking-feed.ts';
 import type { RenamedCommands } from '../renamed-commands.ts';
 import type { BusyScript } from './busy-script.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import { type KnownCommand, ScriptCommands, type TableServer } from './script-commands.ts';
-import type { ScriptTrace, TracedCall } from './script-trace.ts';
 import { OwnWrites } from '../../commands/script-query.ts';
 import { WholeWanted, type WholeAnswer } from './script-wholes.ts';
-import { inOneGo, type Sliced } from '../../commands/sliced.ts';
+import type { Sliced } from '../../commands/sliced.ts';
 import { keyIndexes } from '../../commands/table.ts';
 
 const UNKNOWN = new ErrorReply('ERR Unknown Redis command called from script');
@@ -49,6 +48,9 @@ const READ_ONLY = new ErrorReply('ERR Write commands are not allowed from read-o
 
 /** The heap is measured before a longer array reply becomes Lua strings. */
 const LONG_REPLY_BYTES = 2 ** 24;
+
+/** The client that MONITOR shows for the commands of scripts. */
+const SCRIPT = { peer: 'lua' } as const;
 
 /** Redis's log levels by number, as names of our own. */
 const LOG_LEVELS = ['debug', 'debug', 'info', 'warn'] as const;
@@ -60,9 +62,9 @@ interface ScriptServer extends DataServer, AccessServer, TableServer {
   readonly eviction: { readonly isFull: boolean };
   readonly keyUses: UseCounter;
   readonly monitors: MonitorFeed;
-  readonly notify: NotifyFeed;
+  readonly collector: Collector;
   readonly pubsub: PubSubFeed;
-  readonly tracking: TrackingFeed;
+  readonly wallClockUs: { now(): number };
   readonly renamed: RenamedCommands | undefined;
 }
 
@@ -78,7 +80,6 @@ export interface ScriptCall {
   readonly isReadOnly: boolean;
   /** The flags that the script or function declares. */
   readonly flags: readonly string[];
-  readonly trace: ScriptTrace;
 }
 
 interface Rested {
@@ -112,7 +113,7 @@ export class ScriptRunner {
     const isScript = 'sha' in what;
     // The variables of a library may be in use, and would keep what a run that has to start over has done to them.
     if (!isScript) giveWay(server.busy, view);
-    const world = new CallingScript(this.client, call, keys, this.commands);
+    const world = new CallingScript(this.client, call, this.commands);
     const { database } = view;
     try {
       return isScript ? this.host.run(what, keys, argv, world) : this.host.runFunction(what, keys, argv, world);
@@ -150,15 +151,12 @@ export class ScriptRunner {
     return thrown;
   }
 
-  /**
-   * Begins to note what a command's script runs. In a cluster it may run at another node than its client's, which has shown
-   * it in MONITOR.
-   */
-  trace(view: View, args: Args, { client, server }: ScriptContext): ScriptTrace {
-    const isShown = server.monitors.active && !view.isGiven;
-    const trace = { line: isShown ? { client, args: args.copy() } : undefined, calls: [] };
-    server.notify.keep(trace);
-    return trace;
+  /** Called before a command looks for its script. In a cluster, the client's node has shown the command in MONITOR. */
+  begin(view: View, args: Args, { client, server }: ScriptContext): void {
+    const { collector, monitors, wallClockUs, renamed } = server;
+    collector.current.readsNothing = true;
+    if (monitors.active && !view.isGiven)
+      collector.current.addNote({ line: monitorLine(client, args, wallClockUs.now(), renamed) });
   }
 }
 
@@ -189,21 +187,18 @@ class CallingScript implements ScriptWorld {
   private readonly isReadOnly: boolean;
   /** Whether the script began above `maxmemory`, and may not add data there. */
   private readonly lacksRoom: boolean;
-  private readonly trace: ScriptTrace;
+  private readonly effects: Run;
   private readonly commands: ScriptCommands;
-  /** The keys that the caller declared. */
-  private readonly keys: readonly string[];
   private writes: OwnWrites | undefined = undefined;
 
-  constructor(client: Client, call: ScriptCall, keys: readonly string[], commands: ScriptCommands) {
-    this.keys = keys;
+  constructor(client: Client, call: ScriptCall, commands: ScriptCommands) {
     this.commands = commands;
     this.client = client;
     this.view = call.view;
     this.context = call.context;
     this.isReadOnly = call.isReadOnly;
     this.lacksRoom = call.context.server.eviction.isFull && !call.flags.includes('allow-oom');
-    this.trace = call.trace;
+    this.effects = call.context.server.collector.current;
     const { busy } = call.context.server;
     this.mayRest = busy.mayRest(call.view);
     this.isOverdue = busy.isOverdue(call.view);
@@ -219,10 +214,11 @@ class CallingScript implements ScriptWorld {
     this.client.caller = this.context.client;
     const refused = this.refusal(known, args);
     if (refused !== undefined) {
-      this.note(known, args, 0, 'rejected');
+      this.callsOf(known).rejected++;
       return refused;
     }
     if (known.isWriting) this.hasWritten = true;
+    else if (known.isTracked) this.effects.readsNothing = false;
     this.client.protocol = resp;
     const { pace } = known;
     const startUs = pace.isNextTimed() ? env.clock.monotonicUs() : -1;
@@ -231,7 +227,7 @@ class CallingScript implements ScriptWorld {
     const bytes = Array.isArray(reply) ? checkReply(reply) : 0;
     if (bytes > LONG_REPLY_BYTES) budget.check(bytes);
     if (startUs >= 0) pace.tookUs = env.clock.monotonicUs() - startUs;
-    this.note(known, args, pace.tookUs, reply instanceof ErrorReply ? 'failed' : 'done');
+    this.note(known, args, reply);
     return reply;
   }
 
@@ -257,23 +253,25 @@ class CallingScript implements ScriptWorld {
       : undefined;
   }
 
-  private note(
-    { command, pace, stat }: KnownCommand,
-    args: Args,
-    tookUs: number,
-    outcome: TracedCall['outcome'],
-  ): void {
-    const { monitors } = this.context.server;
-    const { calls } = this.trace;
-    // Its arguments are the script's, and may be gone when the script has ended.
-    const shown = monitors.active ? args.copy() : undefined;
-    const noted = pace.notedAt < calls.length ? calls[pace.notedAt] : undefined;
-    if (noted?.command === command && noted.tookUs === tookUs && noted.outcome === outcome && noted.args === shown) {
-      noted.times++;
-      return;
+  private note(known: KnownCommand, args: Args, reply: Reply): void {
+    const { monitors, wallClockUs, renamed } = this.context.server;
+    const calls = this.callsOf(known);
+    calls.calls++;
+    calls.totalUs += known.pace.tookUs;
+    if (reply instanceof ErrorReply) calls.failed++;
+    if (!monitors.active || !isMonitored(known.command)) return;
+    const shown = { database: this.client.database, connection: SCRIPT };
+    this.effects.addNote({ line: monitorLine(shown, args, wallClockUs.now(), renamed) });
+  }
+
+  private callsOf({ stat, pace }: KnownCommand): ScriptCalls {
+    const { scriptCalls } = this.effects;
+    if (pace.notedAt >= scriptCalls.length || scriptCalls[pace.notedAt]?.stat !== stat) {
+      const at = scriptCalls.findIndex((each) => each.stat === stat);
+      pace.notedAt = at < 0 ? scriptCalls.length : at;
+      if (at < 0) this.effects.addScriptCalls({ stat, calls: 0, failed: 0, rejected: 0, totalUs: 0 });
     }
-    const { database } = this.client;
-    pace.notedAt = calls.push({ command, stat, args: shown, database, tookUs, times: 1, outcome }) - 1;
+    return this.effects.scriptCalls[pace.notedAt] as ScriptCalls;
   }
 
   private answer({ command, publishes, readsWhole }: KnownCommand, args: Args): Reply {
@@ -290,12 +288,8 @@ class CallingScript implements ScriptWorld {
 
   /** The message goes out with the commit: this run may be abandoned, and the next one publishes again. */
   private publish(kind: TopicKind, args: Args): Reply {
-    const message = { kind, channel: copyOf(args.at(1)), message: copyOf(args.at(2)) };
-    const { notify, pubsub } = this.context.server;
     try {
-      const told = pubsub.reach(kind, message.channel, message.message);
-      notify.keep(message);
-      return told;
+      return this.context.server.pubsub.publishWith(this.effects, kind, args.at(1), args.at(2));
     } catch (thrown) {
       if (thrown instanceof CommandError) return thrown.reply;
       throw thrown;
@@ -355,17 +349,11 @@ class CallingScript implements ScriptWorld {
     const { view, client } = this;
     const { context } = client;
     view.database = client.database;
-    this.noteRead(command);
     if (this.isSlow) this.bringHeads(command, args);
-    const { notify } = this.context.server;
-    const before = notify.isActive ? notify.mark(view) : undefined;
+    if (command.run === undefined && command.runSliced === undefined) return NOT_ALLOWED;
     try {
-      const reply =
-        command.run === undefined
-          ? command.runSliced && inOneGo(command.runSliced(view, args, context))
-          : command.run(view, args, context);
-      // `null` is a reply.
-      if (!(reply instanceof Promise)) return reply === undefined ? NOT_ALLOWED : reply;
+      const reply = this.context.server.collector.call(view, command, args, context);
+      if (!(reply instanceof Promise)) return reply;
       // The promise is not awaited, so its rejection must be handled here.
       reply.catch(() => undefined);
       return NOT_ALLOWED;
@@ -373,16 +361,7 @@ class CallingScript implements ScriptWorld {
       if (thrown instanceof CommandError) return thrown.reply;
       if (thrown instanceof Miss && this.isSlow && command.access === 'read') throw new RetryableMiss(thrown.load);
       throw thrown;
-    } finally {
-      if (before !== undefined) notify.collect(view, command, args, before);
     }
-  }
-
-  /** As in Redis, a tracking client counts as a reader of all declared keys once its script reads anything. */
-  private noteRead(command: AnyCommand): void {
-    const { client, server } = this.context;
-    if (client.tracking === undefined || !command.flags.includes('readonly')) return;
-    server.tracking.noteKeys(client, this.keys);
   }
 
   /** Looks up the rows of a command before it runs, so that a miss comes before anything is staged. */

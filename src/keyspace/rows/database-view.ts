@@ -31,6 +31,7 @@ import { SeenRows, headText, rowOrder } from './seen-rows.ts';
 import type { KeyOrder } from '../order/key-order.ts';
 import { hasKey, type KeyPages, type KeyRange, type OrderedQuery } from '../order/key-range.ts';
 import { withStagedRows } from '../order/staged-pages.ts';
+import { RowUses } from './row-uses.ts';
 
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
@@ -89,8 +90,7 @@ export class DatabaseView {
   longWork: LongWork | undefined = undefined;
   /** The long change of this view's command, if it has run. */
   long: LongRun | undefined = undefined;
-  /** Called with the result of each lookup, until the next `begin`. */
-  onRow: ((row: Row) => void) | undefined = undefined;
+  readonly uses = new RowUses();
 
   /** Set during `rowWithoutValue`. */
   private skipsValue = false;
@@ -116,7 +116,7 @@ export class DatabaseView {
     this.nowMs = this.expiryMs = nowMs;
     this.sequenceSeen = 0;
     this.hasSeenAll = false;
-    this.onRow = undefined;
+    this.uses.clear();
     this.seen.clear();
     if (this.flushes.size > 0) this.flushes.clear();
     this.databases = undefined;
@@ -145,7 +145,7 @@ export class DatabaseView {
     // An earlier command of this view has skipped the value, and then left it in place.
     if (row.live && row.before.bytes === undefined && !row.replaced && this.source === undefined)
       this.readHead(row, false);
-    this.onRow?.(row);
+    this.uses.note(row);
     return row;
   }
 
@@ -159,7 +159,7 @@ export class DatabaseView {
     this.skipsValue = true;
     try {
       const row = kept ?? this.seen.rowOf(bytes, start, end, physical, this);
-      this.onRow?.(row);
+      this.uses.note(row);
       return row;
     } finally {
       this.skipsValue = false;
@@ -205,6 +205,7 @@ export class DatabaseView {
   /** Forgets the rows that were only read, so that a command that reads many rows does not keep them all. */
   forgetUnchanged(): void {
     this.seen.keepRows((row) => row.dirty);
+    this.uses.forgetUnchanged();
   }
 
   /** Removes every row of a logical database when the view commits; later reads of the view see it empty. Throws `WholeDatabase`. */

@@ -335,9 +335,10 @@ export class Keyspace {
     else writer.putInHead(inline, writeCollectionHead(inline, count, meta));
   }
 
-  private wrote(row: Row, { flushes }: View): void {
+  private wrote(row: Row, { flushes, uses }: View): void {
     if (!row.dirty) return;
-    this.changes++;
+    // The changes of a command are counted with its other effects.
+    if (uses.owner === undefined) this.changes++;
     const { head, headLength, before } = row;
     if ((before.flags & headFlag.CELLS) !== 0 && row.replaced) this.remember(row);
     if (row.expired) this.expiredRows++;
@@ -389,9 +390,12 @@ export class Keyspace {
   }
 }
 
-/** Whether the row was created and deleted in the same view. A linked row is stored even if its key does not exist. */
-function isNeverStored({ live, counted, elements, before }: Row): boolean {
-  return !live && !counted && elements === undefined && !isLinkedType(before.type);
+/**
+ * Whether the key neither existed nor exists, and nothing needs its tombstone. WATCH does if the key was created in
+ * between. A linked row is stored even if its key does not exist.
+ */
+function isNeverStored({ live, counted, isSeen, elements, before }: Row): boolean {
+  return !live && !counted && !isSeen && elements === undefined && !isLinkedType(before.type);
 }
 
 /** A cheap test that saves packing a collection which is far too large, such as a string in pieces. */

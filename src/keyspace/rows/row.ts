@@ -58,6 +58,12 @@ export class Row {
   dirty = false;
   /** It tells whether one of the commands that share a view has changed a row that was dirty already. */
   changes = 0;
+  /** The last command that has looked the row up, and what it was before the run of that command (row-uses.ts). */
+  usedBy = 0;
+  changesBefore = 0;
+  typeBefore: RowType = rowType.DELETED;
+  /** The deadline that the key had when this view last deleted it. */
+  lostDeadlineMs = LARGE;
   /** The value or the existence has changed, not just the deadline. */
   replaced = false;
   /** Whether this view has created or overwritten the key, so that it has not kept a deadline or the lack of one. */
@@ -92,6 +98,7 @@ export class Row {
     this.siblings = undefined;
     this.dirty = false;
     this.changes = 0;
+    this.usedBy = 0;
     this.replaced = false;
     this.isNew = false;
     this.isSeen = false;

@@ -308,6 +308,7 @@ export class View extends DatabaseView {
     row.type = rowType.DELETED;
     row.value = undefined;
     row.elements = undefined;
+    row.lostDeadlineMs = row.expiresAtMs;
     row.expiresAtMs = 0;
     row.replaced = true;
     row.dirty = true;

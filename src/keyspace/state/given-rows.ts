@@ -11,6 +11,7 @@ import type { RowName } from '../rows/row-name.ts';
 import { deltaState } from './row-delta.ts';
 import {
   decodeRowState,
+  deletedRowState,
   encodeRowState,
   isDelta,
   isLiveState,
@@ -136,7 +137,8 @@ export function stateAfter(
   if (!row.dirty) return before;
   if (!row.live && row.siblings?.takesMerges === true) return stateOfSiblings(withoutValues(row.siblings), ballot);
   const { storedType: type, expiresAtMs } = row;
-  if (type === rowType.DELETED) return before === undefined ? undefined : tombstoneAfter(before, ballot);
+  // A key that was created and deleted again leaves a tombstone too, or WATCH would miss it.
+  if (type === rowType.DELETED) return before === undefined ? deletedRowState(ballot) : tombstoneAfter(before, ballot);
   const modified = row.isSeen || before === undefined ? ballot : modifiedOfState(before);
   const parts = { type, expiresAtMs, modified };
   const { elements } = row;

@@ -367,7 +367,7 @@ export class Forwarder implements Asker<Underway> {
     const slot = slotOfRow(change.row);
     this.leases?.declined(slot, change.target);
     const next = this.coordinatorOf(slot, change.declined);
-    if (next === this.view.self || change.task.redirect?.(next) === false) {
+    if (!this.mayRedirect(change.task, next)) {
       change.end();
       change.task.runHere();
       return;
@@ -375,6 +375,12 @@ export class Forwarder implements Asker<Underway> {
     this.counts.forwardedAgain++;
     change.target = next;
     this.send(change);
+  }
+
+  private mayRedirect(task: ForwardTask, target: MemberId): boolean {
+    const { view } = this;
+    if (target === view.self || (task.needs !== undefined && !view.supports(target, task.needs))) return false;
+    return task.redirect?.(target) !== false;
   }
 
   private giveUp(change: Underway): void {
@@ -411,7 +417,7 @@ export class Forwarder implements Asker<Underway> {
     assert(old.place < 0, 'a request is sent again only after its last attempt has ended');
     old.isOver = true;
     if (this.nowMs() >= clientDeadlineMs) task.failed('no-quorum');
-    else if (target === this.view.self || task.redirect?.(target) === false) task.runHere();
+    else if (!this.mayRedirect(task, target)) task.runHere();
     else {
       const change = new Underway(row, request, task, clientDeadlineMs, target);
       change.postponed = old.postponed;

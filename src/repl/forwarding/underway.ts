@@ -9,6 +9,7 @@ import { assert } from '../../util/assert.ts';
 import type { LearnerNotice } from '../coordinator/learner-reply.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { Tracking, WriteKind } from './outcomes.ts';
+import type { Capability } from '../../schema/capabilities.ts';
 
 /**
  * How long to wait for the answer of an unhealthy node. A node that resumes after a pause declines requests that may
@@ -48,6 +49,8 @@ export interface ForwardTask {
   readonly anchor?: number;
   /** How many bytes of the request are known to be only copied, as a long string is. */
   readonly copiedBytes?: number;
+  /** What a node must support to understand the request. It is sent again only to such a node. */
+  readonly needs?: Capability | undefined;
   /** Called before the request is sent again. If it returns false, `runHere` is called instead. */
   redirect?(member: MemberId): boolean;
   /**

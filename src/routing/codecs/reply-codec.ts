@@ -1,6 +1,6 @@
 /**
  * Encoding of replies to commands that another node has run; the client's node then writes them in the client's
- * protocol. Big-endian:
+ * protocol. Each u32 and i32 is a count (util/byte-cursor.ts), and other numbers are big-endian:
  *
  * ```
  * u8 tag | …
@@ -17,7 +17,7 @@
  * ```
  *
  * An encoded reply is valid if and only if every tag is known, all lengths fit and no bytes remain. Otherwise decoding
- * throws `DamagedError`. New tags may be added, but existing tags must keep their numbers.
+ * throws `DamagedError`. New tags below 64 may be added, but existing tags must keep their numbers.
  */
 
 import { assert } from '../../util/assert.ts';
@@ -70,6 +70,8 @@ const tag = {
   BULKS: 23,
 } as const;
 
+export const ARRAY_TAG = tag.ARRAY;
+
 /** The deepest nesting of replies. Scripts return at most a thousand levels (lua-values.ts), and EXEC adds a few. */
 const MAX_DEPTH = 1024;
 
@@ -110,7 +112,7 @@ function writeRare(out: ByteWriter, reply: RareReply): void {
   else if (reply instanceof PairsReply) writeMany(out, tag.PAIRS, reply.pairs.flat());
   else if (reply instanceof EntriesReply) writeMany(out, tag.ENTRIES, reply.entries.flat());
   else if (reply instanceof BulksReply) {
-    out.u8(tag.BULKS).u8(BULKS_KINDS.indexOf(reply.kind)).u32(reply.count).u32(reply.byteLength);
+    out.u8(tag.BULKS).u8(BULKS_KINDS.indexOf(reply.kind)).count(reply.count).count(reply.byteLength);
     for (const chunk of reply.chunks()) out.raw(chunk);
   } else {
     assert(reply instanceof VerbatimReply, 'a forwarded reply is not a push message');
@@ -127,25 +129,24 @@ function isArray(reply: RareReply): reply is readonly Reply[] {
 }
 
 function writeInteger(out: ByteWriter, value: number): void {
-  if ((value | 0) === value) out.u8(tag.INT32).u32(value >>> 0);
+  if ((value | 0) === value) out.u8(tag.INT32).count(value >>> 0);
   else out.u8(tag.SAFE).f64(value);
 }
 
 function writeMany(out: ByteWriter, kind: number, replies: readonly Reply[]): void {
-  out.u8(kind).u32(replies.length);
+  out.u8(kind).count(replies.length);
   for (const each of replies) writeReplyValue(out, each);
 }
 
-/** Reads the next reply into new memory. Throws `DamagedError`. */
-export function readReplyValue(from: ByteReader, depth = 0): Reply {
-  const kind: number = from.u8();
+/** Reads the next reply into new memory. `kind` is given if its tag has been read. Throws `DamagedError`. */
+export function readReplyValue(from: ByteReader, depth = 0, kind: number = from.u8()): Reply {
   switch (kind) {
     case tag.OK:
       return OK;
     case tag.NULL:
       return null;
     case tag.INT32:
-      return from.u32() | 0;
+      return from.count() | 0;
     case tag.SAFE:
       return from.f64();
     case tag.BYTES:
@@ -177,7 +178,7 @@ function readRare(from: ByteReader, kind: number, depth: number): Reply {
     case tag.BULKS: {
       const form = BULKS_KINDS[from.u8()];
       if (form === undefined) throw new DamagedError('forwarded bulk reply has an unknown type');
-      const count = from.u32();
+      const count = from.count();
       return BulksReply.of(form, count, Buffer.from(from.block()));
     }
     case tag.DECIMAL:
@@ -208,7 +209,7 @@ function readRare(from: ByteReader, kind: number, depth: number): Reply {
 }
 
 function readMany(from: ByteReader, depth: number): Reply[] {
-  const count = from.u32();
+  const count = from.count();
   // Each reply takes at least one byte. This check keeps a corrupt count from allocating memory.
   if (count > from.left) throw new DamagedError('forwarded reply has an invalid element count');
   const replies: Reply[] = [];

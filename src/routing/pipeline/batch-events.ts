@@ -15,7 +15,7 @@ import { slotOf } from '../../schema/slot.ts';
 import type { EventLetter } from '../../commands/events.ts';
 import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import { copyOf } from '../../util/bytes.ts';
-import { eventClass, type KeyNote, type Note, OVERWRITES } from '../../dispatch/pubsub/notify-events.ts';
+import { eventClass, isOfChange, type KeyNote, type Note, OVERWRITES } from '../../dispatch/pubsub/notify-events.ts';
 import type { RunDeps } from '../client-command.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -29,21 +29,16 @@ export function plainEvents(events: readonly KeyNote[]): readonly KeyNote[] {
     .map(({ letter, event, database, key }) => ({ letter, event, database, key }));
 }
 
-/** Whether the note reports a change of a key. A miss is published at the client's node. */
-export function isChangeEvent(note: Note): note is KeyNote {
-  return 'event' in note && note.letter !== 'm';
-}
-
 /** Calls `done` when all coordinators have published their events, or have failed to answer. */
 export function publishEvents(deps: RunDeps, proposer: BatchProposer, notes: readonly Note[], done: () => void): void {
   const own: Note[] = [];
   const others = new Map<MemberId, KeyNote[]>();
   for (const note of notes) {
-    const to = isChangeEvent(note) ? deps.forwarder.coordinatorOf(slotOf(note.key, 0, note.key.length)) : deps.self;
-    if (to === deps.self || !isChangeEvent(note)) own.push(note);
+    const to = isOfChange(note) ? deps.forwarder.coordinatorOf(slotOf(note.key, 0, note.key.length)) : deps.self;
+    if (to === deps.self || !isOfChange(note)) own.push(note);
     else if (others.get(to)?.push(note) === undefined) others.set(to, [note]);
   }
-  deps.handler.publish(own);
+  deps.handler.server.notify.publish(own);
   let left = others.size;
   if (left === 0) done();
   for (const [to, events] of others) {

@@ -4,7 +4,7 @@
  */
 
 import { failureText, readFailureText } from '../../commands/errors-cluster.ts';
-import { ErrorReply } from '../../commands/reply.ts';
+import { failedRun, type Run } from '../../dispatch/effects/run.ts';
 import type { Fate } from '../../repl/batch/batch-row.ts';
 import type { AnyCommand } from '../../dispatch/client.ts';
 
@@ -40,12 +40,12 @@ export function verdictsOf(commands: readonly RanCommand[]): Verdict[] {
 }
 
 /** Returns the error for a command that has failed, and counts it. */
-export function failureReply(
+export function failureRun(
   { access }: AnyCommand,
   verdict: Verdict,
   counts: { uncertain: number; noQuorum: number },
-): ErrorReply {
+): Run {
   const failure = verdict === 'uncertain' ? verdict : 'no-quorum';
   counts[failure === 'uncertain' ? failure : 'noQuorum']++;
-  return new ErrorReply(access === 'read' ? readFailureText(failure) : failureText(failure));
+  return failedRun(access === 'read' ? readFailureText(failure) : failureText(failure));
 }

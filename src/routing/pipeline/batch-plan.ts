@@ -150,14 +150,10 @@ class Size {
   scripts = 0;
   private keys = 0;
   private bytes = 0;
-  private publishes = false;
 
   /** Adds a command, and returns false if the batch must end before it. */
   takes({ rows, call }: Queued): boolean {
-    // The messages of scripts are published first, and would overtake that of an earlier PUBLISH.
-    if (this.publishes && call.hasTrait?.('PUBLISHES') === true) return false;
     if (call.group !== undefined) {
-      this.publishes ||= call.group.publishes;
       for (const { command, args } of call.group.calls) {
         this.bytes += args.byteLength;
         if (isScript(command)) this.scripts++;

@@ -3,13 +3,15 @@
  * Big-endian; a name, a state or a part follows its length as u32.
  *
  * ```
- * CHAIN    u64 id | u64 expiry | u8 RESP3 | u16 cut | for the receiver and each node behind it: u32 member | part
+ * CHAIN    u64 id | u64 expiry | u8 flags: 1 RESP3, 2 compact | u16 cut
+ *          for the receiver and each node behind it: u32 member | part
  * part     items, each: u16 position | u16 index of the key | command, as in forward-codec.ts
  *                   or: u16 position | u16 0 | name of a row whose state is wanted
  * answer   u16 cut | for each part, the last one first, and each of its items before the cut:
- *            u8 hit | u32 µs | version | reply, which for a state is its bytes or null
+ *            [u8 hit | u32 µs] | version | run (run-codec.ts), whose reply for a state is its bytes or null
  * ```
  *
+ * The items are compact if all nodes of the chain have the capability `effects`. The answer then lacks the fields in brackets.
  * An empty answer says that the receiver has written nothing, and does not know what the nodes behind it have done.
  * Decoding throws `DamagedError`.
  */
@@ -17,14 +19,14 @@
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Args } from '../../commands/args.ts';
-import type { Reply } from '../../commands/reply.ts';
+import { Run } from '../../dispatch/effects/run.ts';
 import { isInSystem, isRowName, type RowName } from '../../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { pooledCopy } from '../../util/bytes.ts';
 import type { AnyCommand } from '../../dispatch/client.ts';
 import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
-import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
+import { ONLY_KEY, readRun, type RunContext, writeRun } from '../codecs/run-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
 import { busMethod } from '../../cluster/bus-method.ts';
 import { method } from '../../cluster/rpc.ts';
@@ -35,14 +37,12 @@ export class ChainItem {
   /** The index of its command in the batch. */
   readonly position: number;
   readonly row: RowName;
-  /** Undefined if the item only fetches the row's state, which is then its `reply`. */
+  /** Undefined if the item only fetches the row's state, which is then the reply of its run. */
   readonly call: RowCommand | undefined;
   readonly keyAt: number;
   readonly writes: boolean;
-  reply: Reply = null;
+  run = new Run();
   modified: Version = ZERO_VERSION;
-  isHit = false;
-  workUs = 0;
 
   constructor(position: number, row: RowName, call: RowCommand | undefined, keyAt: number) {
     this.position = position;
@@ -64,6 +64,7 @@ export interface ChainRequest {
   readonly id: number;
   readonly expiry: number;
   readonly isResp3: boolean;
+  readonly isCompact: boolean;
   /** The position of the first command that does not run. */
   readonly cut: number;
   /** The encoded parts of the nodes that the batch has not reached yet. */
@@ -75,10 +76,12 @@ export interface ItemResolver {
   rowAt(database: number, args: Args, keyAt: number): RowName;
 }
 
+const flag = { RESP3: 1, COMPACT: 2 } as const;
+
 const scratch = new ByteWriter();
 
-export function encodeParts(parts: readonly Part[]): Uint8Array {
-  const out = scratch.clear();
+export function encodeParts(parts: readonly Part[], isCompact: boolean): Uint8Array {
+  const out = scratch.clear().compact(isCompact);
   for (const { member, items } of parts) {
     const start = out.u32(member).u32(0).length;
     items.forEach(writeItem);
@@ -98,8 +101,9 @@ export function nextMember({ rest }: ChainRequest): MemberId | undefined {
   return rest.length === 0 ? undefined : new ByteReader(rest).u32();
 }
 
-export function encodeChain({ id, expiry, isResp3, rest }: ChainRequest, cut: number): Uint8Array {
-  return pooledCopy(scratch.clear().u64(id).u64(expiry).u8(Number(isResp3)).u16(cut).raw(rest).written());
+export function encodeChain({ id, expiry, isResp3, isCompact, rest }: ChainRequest, cut: number): Uint8Array {
+  const flags = (isResp3 ? flag.RESP3 : 0) | (isCompact ? flag.COMPACT : 0);
+  return pooledCopy(scratch.clear().u64(id).u64(expiry).u8(flags).u16(cut).raw(rest).written());
 }
 
 /** Returns the receiver's items, and the request without them. Both point into `payload`. */
@@ -107,13 +111,16 @@ export function decodeChain(payload: Uint8Array, resolver: ItemResolver): [Chain
   const from = new ByteReader(payload);
   const id = from.u64();
   const expiry = from.u64();
-  const isResp3 = from.u8() === 1;
+  const flags = from.u8();
+  const isResp3 = (flags & flag.RESP3) !== 0;
+  const isCompact = (flags & flag.COMPACT) !== 0;
   const cut = from.u16();
   from.u32();
   const part = from.block();
   const items: ChainItem[] = [];
-  for (const reader = new ByteReader(part); reader.left > 0;) items.push(readItem(reader, part, resolver));
-  return [items, { id, expiry, isResp3, cut, rest: from.raw(from.left) }];
+  for (const reader = new ByteReader(part).compact(isCompact); reader.left > 0;)
+    items.push(readItem(reader, part, resolver));
+  return [items, { id, expiry, isResp3, isCompact, cut, rest: from.raw(from.left) }];
 }
 
 function readItem(from: ByteReader, part: Uint8Array, resolver: ItemResolver): ChainItem {
@@ -141,25 +148,29 @@ export function cutOf(answer: Uint8Array): number | undefined {
 }
 
 /** Appends the results of a node to the answer of those behind it. */
-export function withResults(answer: Uint8Array, items: readonly ChainItem[]): Uint8Array {
+export function withResults(answer: Uint8Array, items: readonly ChainItem[], isCompact: boolean): Uint8Array {
   const cut = cutOf(answer) ?? 0;
-  scratch.clear().raw(answer);
-  items.forEach(({ position, isHit, workUs, modified, reply }) => {
-    if (position < cut) writeReplyValue(putVersion(scratch.u8(Number(isHit)).u32(workUs), modified), reply);
-  });
-  return pooledCopy(scratch.written());
+  const out = scratch.clear().compact(isCompact).raw(answer);
+  for (const { position, modified, run } of items) {
+    if (position >= cut) continue;
+    if (!isCompact) out.u8(run.hits).u32(run.workUs);
+    writeRun(putVersion(out, modified), run, ONLY_KEY);
+  }
+  return pooledCopy(out.written());
 }
 
 /** Fills in the results of the items before the cut. */
-export function takeResults(answer: Uint8Array, parts: readonly Part[]): void {
-  const from = new ByteReader(answer);
+export function takeResults(from: ByteReader, parts: readonly Part[], stats: RunContext['stats']): void {
   const cut = from.u16();
   const take = (item: ChainItem): void => {
     if (item.position >= cut) return;
-    item.isHit = from.u8() === 1;
-    item.workUs = from.u32();
+    const isHit = from.isCompact ? undefined : from.u8() === 1;
+    const workUs = from.isCompact ? 0 : from.u32();
     item.modified = takeVersion(from);
-    item.reply = readReplyValue(from);
+    const run = (item.run = readRun(from, { keys: [item.row], stats }));
+    if (isHit === undefined) return;
+    run.workUs = workUs;
+    run[item.writes ? 'changes' : isHit ? 'hits' : 'misses'] = 1;
   };
   for (const { items } of parts.toReversed()) items.forEach(take);
   from.finish();

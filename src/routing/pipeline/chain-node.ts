@@ -67,11 +67,12 @@ export class ChainNode {
   serve(payload: Uint8Array, answer: Answer): void {
     const [items, request] = decodeChain(pooledCopy(payload), this.resolver);
     const { coordinator } = this.deps.proposer.deps;
-    const { id, expiry, isResp3 } = request;
+    const { id, expiry, isResp3, isCompact } = request;
     // After the expiry, the client's node may have concluded that the writes were not made.
     const isInTime = id === 0 || (coordinator.observe(id) && coordinator.newestStamp <= expiry);
     const { context } = this.standIns[Number(isResp3)] as Client;
-    if (isInTime && this.isOn) this.run(items, request, context, (behind) => answer(withResults(behind, items)));
+    if (isInTime && this.isOn)
+      this.run(items, request, context, (behind) => answer(withResults(behind, items, isCompact)));
     else answer(encodeCut(0));
   }
 

@@ -12,7 +12,8 @@
 
 import { NO_QUORUM } from '../../commands/errors-cluster.ts';
 import { replyBytes } from '../../commands/reply-size.ts';
-import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
+import { ownBytes, type Reply } from '../../commands/reply.ts';
+import { failedRun, Run } from '../../dispatch/effects/run.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
@@ -47,7 +48,7 @@ export const MIN_PROGRESS = 32;
 const MAX_LOADS = 4_096;
 
 export interface ChainPartDeps {
-  readonly server: Pick<Server, 'env' | 'keyspace'>;
+  readonly server: Pick<Server, 'env' | 'keyspace' | 'collector'>;
   readonly proposer: { readonly isClosed: boolean };
   readonly sole: SoleReplica;
   readonly replica: Replica;
@@ -92,7 +93,7 @@ export class ChainPart {
       if (item.position >= cut || isOverdue || !this.take(item, set)) return true;
       const startUs = nowUs;
       nowUs = clock.monotonicUs();
-      item.workUs = Math.round(nowUs - startUs);
+      item.run.workUs = Math.round(nowUs - startUs);
       return false;
     });
     return Math.min(cut, stopped?.position ?? cut);
@@ -126,7 +127,7 @@ export class ChainPart {
   private draft({ row: name, call, keyAt }: ChainItem): Row {
     const { draft } = this.deps;
     const row = this.lookUp(draft, call as RowCommand, keyAt);
-    this.reply(draft, call as RowCommand);
+    this.run(draft, call as RowCommand);
     this.written.set(name, row);
     return row;
   }
@@ -134,7 +135,7 @@ export class ChainPart {
   private takeState(item: ChainItem, drafted: Row | undefined): boolean {
     const state = this.fetch(item);
     if (isDelta(state) || isLockedState(state) || isPast(state, this.wallMs)) return false;
-    return this.fits(drafted?.value ?? item.reply);
+    return this.fits(drafted?.value ?? item.run.reply);
   }
 
   private takeCommand(item: ChainItem, view: View, isFinal: boolean): boolean {
@@ -145,11 +146,11 @@ export class ChainPart {
     // The count of rows would not show that the command has changed another row of the draft.
     if (rowCount > 1 && call.command.followsReferences === true) return false;
     if (!isPlainRow(row) || row.isInPieces || call.command.isLong?.(view, call.args) === true) return false;
-    const reply = this.reply(view, call);
-    if (view.rowCount !== rowCount || row.isInPieces || !this.fits(reply)) return false;
+    const run = this.run(view, call);
+    if (view.rowCount !== rowCount || row.isInPieces || !this.fits(run.reply)) return false;
     // After a lost answer, only a new modification version shows that a write may have been made.
     if (row.dirty && !(row.isSeen && deps.sole.mayWrite(row, item.row))) return false;
-    if (isFinal) this.conclude(item, row, reply);
+    if (isFinal) this.conclude(item, row, run);
     return true;
   }
 
@@ -180,13 +181,13 @@ export class ChainPart {
       if (!(thrown instanceof Miss)) throw thrown;
       await thrown.load();
       if (++this.loads <= MAX_LOADS) return;
-      item.reply = new ErrorReply(NO_QUORUM);
+      item.run = failedRun(NO_QUORUM);
     } catch (error) {
       const isOfDisk = isStorageError(error);
       if (isOfDisk) this.deps.replica.unableFor(error);
-      item.reply = isOfDisk
-        ? new ErrorReply(NO_QUORUM)
-        : errorReplyOf(asFault(error, item.call?.command.name ?? 'read', log), log);
+      item.run = isOfDisk
+        ? failedRun(NO_QUORUM)
+        : new Run(errorReplyOf(asFault(error, item.call?.command.name ?? 'read', log), log));
     }
     this.repeated++;
   }
@@ -195,7 +196,7 @@ export class ChainPart {
     const { view } = this.deps;
     const { call, keyAt } = item;
     if (call === undefined) this.fetch(item);
-    else this.conclude(item, this.lookUp(view, call, keyAt), this.reply(view, call));
+    else this.conclude(item, this.lookUp(view, call, keyAt), this.run(view, call));
   }
 
   private fetch(item: ChainItem): Uint8Array | undefined {
@@ -204,7 +205,7 @@ export class ChainPart {
     if (rows.lookUpWhole(row) === lookup.MISS || !rows.readHere()) throw new Miss(() => rows.fetch(row));
     const state = rows.stateRead;
     this.sequence = Math.max(this.sequence, rows.sequence);
-    item.reply = state ?? null;
+    item.run.reply = state ?? null;
     return state;
   }
 
@@ -214,21 +215,25 @@ export class ChainPart {
     return view.rowIn(args.bytes, args.starts[keyAt] as number, args.ends[keyAt] as number);
   }
 
-  private reply(view: View, { command, args }: RowCommand): Reply {
+  private run(view: View, { command, args }: RowCommand): Run {
+    const run = new Run();
     budget.begin();
     budget.isOn = true;
     try {
-      return command.run?.(view, args, this.context) as Reply;
+      run.reply = this.deps.server.collector.run(run, view, command, args, this.context, 'queues') as Reply;
+      return run;
     } finally {
       budget.isOn = false;
     }
   }
 
   /** Stores what the handler has staged, and keeps its result. */
-  private conclude(item: ChainItem, row: Row, reply: Reply): void {
+  private conclude(item: ChainItem, row: Row, run: Run): void {
     const { server, view, sole, replica, interest } = this.deps;
-    item.reply = reply instanceof Uint8Array ? pooledCopy(reply) : ownBytes(reply);
-    item.isHit = row.live;
+    const { reply } = run;
+    run.reply = reply instanceof Uint8Array ? pooledCopy(reply) : ownBytes(reply);
+    run.workUs = item.run.workUs;
+    item.run = run;
     const written = item.writes ? server.keyspace.commit(view) : 0;
     item.modified = sole.noteCommit(row, written > 0);
     this.sequence = Math.max(this.sequence, view.sequenceSeen, written);

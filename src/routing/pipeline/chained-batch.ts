@@ -3,11 +3,13 @@
  * starts the chain (chain-node.ts), and answers the commands before the cut.
  */
 
-import { DamagedError } from '../../util/byte-cursor.ts';
+import { ByteReader, DamagedError } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { machineOf } from '../../cluster/machines.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { ErrorReply, ownBytes, type Reply } from '../../commands/reply.ts';
+import { ErrorReply } from '../../commands/reply.ts';
+import type { Ran, Run } from '../../dispatch/effects/run.ts';
+import { ownReplies } from '../row-handler.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -18,7 +20,7 @@ import type { Server } from '../../dispatch/server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import { plan, Planned, planOf } from '../cluster-plan.ts';
 import { isPlainCommand, MAX_SOLE_BYTES } from '../sole-replica.ts';
-import { failureReply, verdictsOf } from './batch-outcome.ts';
+import { failureRun, verdictsOf } from './batch-outcome.ts';
 import { ChainItem, cutOf, encodeParts, type Part, takeResults } from './chain-message.ts';
 import type { ChainNode } from './chain-node.ts';
 import { MAX_PARTS, MIN_PROGRESS } from './chain-part.ts';
@@ -52,6 +54,7 @@ export class ChainedBatch {
   private readonly own: ChainItem[] = [];
   private readonly others: Part[] = [];
   private keys = 0;
+  private isCompact = false;
   private tracking: Tracking | undefined = undefined;
 
   constructor(deps: ChainedBatchDeps, line: Line, count: number) {
@@ -73,12 +76,14 @@ export class ChainedBatch {
     const tracking = writer && deps.runs.forwarder.outcomes?.track(writer.member, '', 'row', 0);
     if (writer !== undefined && tracking === undefined) return false;
     this.tracking = tracking;
+    const isCompact = (this.isCompact = others.every(({ member }) => deps.view.supports(member, 'effects')));
     const request = {
       id: tracking?.id ?? 0,
       expiry: tracking?.expiry ?? 0,
       isResp3: client.protocol === 3,
+      isCompact,
       cut: commands.length,
-      rest: encodeParts(others),
+      rest: encodeParts(others, isCompact),
     };
     deps.node.run(this.own, request, client.context, (answer) => this.end(answer));
     return true;
@@ -129,54 +134,47 @@ export class ChainedBatch {
     }
     const ran = this.commands.slice(0, cut);
     try {
-      takeResults(answer, this.others);
+      takeResults(new ByteReader(answer).compact(this.isCompact), this.others, this.deps.server.stats.commands);
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
       this.deps.server.env.log.error('received a malformed answer from a replica', { cause: thrown.message });
-      this.answer(ran.map(({ call }) => failureReply(call.command, 'uncertain', this.deps.runs.coordinator.counts)));
+      this.answer(ran.map(({ call }) => failureRun(call.command, 'uncertain', this.deps.runs.coordinator.counts)));
       return;
     }
     // A reply may start the connection's next command, whose session must cover the whole batch.
     this.answer(ran.map(({ call }, i) => this.record(call, this.items[i] as ChainItem[])));
   }
 
-  private record(call: OrderedCommand, items: readonly ChainItem[]): Reply {
-    if (items.length === 0) return null;
-    const { server, runs } = this.deps;
+  private record(call: OrderedCommand, items: readonly ChainItem[]): Ran {
+    if (items.length === 0) return [];
+    const { runs } = this.deps;
     const { cluster } = this.client;
-    const { keyAt, row, writes, modified, isHit, reply } = items[0] as ChainItem;
+    const { keyAt, row, writes, modified, run } = items[0] as ChainItem;
     if (keyAt === 0) return this.readSeveral(call, items);
     if (writes) {
       // The id of the next batch must be higher, or this write could be mistaken for one of that batch.
       runs.coordinator.observe(modified.stamp);
       cluster.noteWrite(row, modified, false);
-    } else {
-      cluster.noteRead(row, modified, false);
-      if (isHit) server.stats.keyspaceHits++;
-      else server.stats.keyspaceMisses++;
-    }
-    return reply;
+    } else cluster.noteRead(row, modified, false);
+    return run;
   }
 
   /** Runs a read of several keys on the states that they had at its position. */
-  private readSeveral({ command, args, database }: OrderedCommand, items: readonly ChainItem[]): Reply {
-    const { runs, server } = this.deps;
+  private readSeveral(call: OrderedCommand, items: readonly ChainItem[]): Run {
+    const { runs } = this.deps;
     const { handler } = runs;
-    const startUs = server.env.clock.monotonicUs();
-    handler.begin(database);
+    handler.begin(call.database);
     // A key that has expired since then may have been live for a later command.
     handler.view.nowMs = this.wallMs;
-    for (const { row, reply } of items) {
-      if (reply instanceof ErrorReply) return reply;
+    for (const { row, run } of items) {
+      const { reply } = run;
+      if (reply instanceof ErrorReply) return run;
       const state = reply instanceof Uint8Array ? reply : undefined;
-      if (isDelta(state)) return failureReply(command, 'no-quorum', runs.coordinator.counts);
+      if (isDelta(state)) return failureRun(call.command, 'no-quorum', runs.coordinator.counts);
       handler.given.give(row, state);
       this.client.cluster.noteRead(row, modifiedOf(state), false);
     }
-    const reply = ownBytes(handler.reply(command, args, this.client.context));
-    runs.countHits();
-    (items[0] as ChainItem).workUs += Math.round(server.env.clock.monotonicUs() - startUs);
-    return reply;
+    return ownReplies(handler.run(call, this.client));
   }
 
   /** The answer is lost, so this node has written nothing. Finds out which writes other nodes have certainly not made. */
@@ -200,16 +198,16 @@ export class ChainedBatch {
     const { counts } = runs.coordinator;
     this.answer(
       verdicts.map((verdict, i) =>
-        verdict === 'reply' ? null : failureReply((this.commands[i] as Queued).call.command, verdict, counts),
+        verdict === 'reply' ? [] : failureRun((this.commands[i] as Queued).call.command, verdict, counts),
       ),
     );
   }
 
-  private answer(replies: readonly Reply[]): void {
-    const { line, commands, items } = this;
-    line.chains.note(replies.length < Math.min(commands.length, MIN_PROGRESS));
-    if (replies.length === commands.length) line.noteBatch(replies.length, commands.length, false);
-    this.deps.advance(line, replies.length);
-    replies.forEach((reply, i) => commands[i]?.call.end(reply, items[i]?.[0]?.workUs ?? 0));
+  private answer(results: readonly Ran[]): void {
+    const { line, commands } = this;
+    line.chains.note(results.length < Math.min(commands.length, MIN_PROGRESS));
+    if (results.length === commands.length) line.noteBatch(results.length, commands.length, false);
+    this.deps.advance(line, results.length);
+    results.forEach((ran, i) => commands[i]?.call.end(ran));
   }
 }

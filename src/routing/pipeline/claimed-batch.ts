@@ -9,7 +9,7 @@
 import { busMethod } from '../../cluster/bus-method.ts';
 import { DamagedError } from '../../util/byte-cursor.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { replyBytes } from '../../commands/reply-size.ts';
+import { ranBytes } from '../codecs/run-codec.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { isPast, modifiedOf } from '../../keyspace/state/given-rows.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
@@ -19,13 +19,14 @@ import type { BatchProposer, BatchTask } from '../../repl/batch/batch-proposer.t
 import { BatchRow, type ReplicaSet } from '../../repl/batch/batch-row.ts';
 import { withRun } from '../../repl/forwarding/own-runs.ts';
 import { pushAll } from '../../util/arrays.ts';
-import type { ClientContext } from '../../dispatch/client.ts';
-import { NO_NOTES, type Note } from '../../dispatch/pubsub/notify-events.ts';
+import type { Client } from '../../dispatch/client.ts';
+import { joinedRun, runsOf } from '../../dispatch/effects/run.ts';
+import { isAnnounced, isOfChange, type Note } from '../../dispatch/pubsub/notify-events.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { RunDeps } from '../client-command.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
-import { isChangeEvent, publishEvents } from './batch-events.ts';
-import { failureReply, fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
+import { publishEvents } from './batch-events.ts';
+import { failureRun, fixedCount, type Verdict, verdictsOf } from './batch-outcome.ts';
 import { MAX_WORK_US } from './batch-plan.ts';
 import { CommandRun, type CommandRunner, type Obstacle } from './command-runner.ts';
 import { callsOf, type Line, type Queued } from './pipeline-order.ts';
@@ -61,8 +62,12 @@ class Step extends CommandRun<BatchRow> {
     this.queued = queued;
   }
 
-  get context(): ClientContext {
-    return this.queued.call.client.context;
+  get client(): Client {
+    return this.queued.call.client;
+  }
+
+  hasNote(isWanted: (note: Note) => boolean): boolean {
+    return runsOf(this.ran).some(({ notes }) => notes.some(isWanted));
   }
 }
 
@@ -175,17 +180,17 @@ export class ClaimedBatch implements BatchTask {
       known = spoiled.size;
       for (const { ran } of this.shares) {
         const cut = ran.findIndex(falls);
-        for (const { rows, hasChanged, notes } of cut < 0 ? [] : ran.splice(cut))
-          if (hasChanged || notes.some(isChangeEvent)) for (const row of rows) spoiled.add(row);
+        for (const step of cut < 0 ? [] : ran.splice(cut))
+          if (step.hasChanged || step.hasNote(isOfChange)) for (const row of step.rows) spoiled.add(row);
       }
     }
   }
 
-  private use({ rows, notes }: Step): void {
-    for (const row of rows) row.isUsed = true;
-    if (notes.length === 0) return;
+  private use(step: Step): void {
+    for (const row of step.rows) row.isUsed = true;
+    if (!step.hasNote(isAnnounced)) return;
     this.hasNotes = true;
-    this.lingers ||= notes.some(isChangeEvent);
+    this.lingers ||= step.hasNote(isOfChange);
   }
 
   private judgeRows(): void {
@@ -218,7 +223,7 @@ export class ClaimedBatch implements BatchTask {
         if (loading !== undefined) return loading;
         const startUs = nowUs;
         nowUs = clock.monotonicUs();
-        this.workUs += step.workUs = Math.round(nowUs - startUs);
+        this.workUs += nowUs - startUs;
       }
     }
     return undefined;
@@ -228,12 +233,12 @@ export class ClaimedBatch implements BatchTask {
     share.isCut = !step.rows.every(isValid) || endangersOrder(share, step);
     if (share.isCut) return undefined;
     const holder = this.holderOf(step);
-    const obstacle = holder === undefined ? this.deps.runner.run(step, step.context) : this.runWithout(holder, step);
+    const obstacle = holder === undefined ? this.deps.runner.run(step, step.client) : this.runWithout(holder, step);
     if (obstacle === 'moved' && step.cells?.isIncomplete === true) return this.fetch(share, step);
     if (obstacle instanceof Promise) return this.load(share, step, obstacle);
     if (obstacle !== undefined) this.stop(share, step, obstacle);
     else {
-      this.bytes += replyBytes(step.reply) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
+      this.bytes += ranBytes(step.ran) + (step.hasChanged ? (step.rows[0]?.state?.length ?? 0) : 0);
       share.ran.push(step);
       if (step.rows.some(isFragile)) share.fragile ??= step;
     }
@@ -270,12 +275,12 @@ export class ClaimedBatch implements BatchTask {
       if (row.ballot !== undefined) return 'moved';
       if (!giveRemote(fetched, row)) return this.style === 'look' ? 'moved' : 'alone';
     }
-    return runner.run(step, step.context);
+    return runner.run(step, step.client);
   }
 
   private leaveTo(holder: MemberId, step: Step): Obstacle | undefined {
     if (step.call.group !== undefined && !this.deps.proposer.mayShare) return 'alone';
-    const commands = this.remote.get(holder) ?? new RemoteCommands();
+    const commands = this.remote.get(holder) ?? new RemoteCommands(this.deps.runs, holder);
     this.remote.set(holder, commands);
     commands.add(step);
     return undefined;
@@ -335,24 +340,22 @@ export class ClaimedBatch implements BatchTask {
     const isClear = ({ ran }: Share): boolean => ran.every(({ rows }) => rows.every(isOrdered));
     deps.released(this);
     const doubtful = shares.filter((share) => !isClear(share));
-    if (this.hasNotes) this.publish((share) => !doubtful.includes(share), this.lingers ? release : undefined);
+    if (this.hasNotes) this.announce((share) => !doubtful.includes(share), this.lingers ? release : undefined);
     for (const share of shares) if (!doubtful.includes(share)) this.answer(share, share.ran.length);
     if (doubtful.length > 0) void this.resolve(doubtful).then(settled);
     else settled();
   }
 
   /**
-   * Publishes what is due, once. The event of a change is due when the change is chosen. Any other message is due only
-   * when its command `stands`, since that may otherwise run again.
+   * Announces what is due, once. The event of a change is due when the change is chosen. Any other note is due only when
+   * its command `stands`, since that may otherwise run again.
    */
-  private publish(stands: (share: Share, index: number) => boolean, done: (() => void) | undefined): void {
+  private announce(stands: (share: Share, index: number) => boolean, done: (() => void) | undefined): void {
     const notes: Note[] = [];
     for (const share of this.shares) {
       for (const [i, step] of share.ran.entries()) {
-        if (step.notes.length === 0 || !step.rows.every(isChosen)) continue;
-        const isAll = stands(share, i);
-        pushAll(notes, isAll ? step.notes : step.notes.filter(isChangeEvent));
-        step.notes = isAll ? NO_NOTES : step.notes.filter((note) => !isChangeEvent(note));
+        if (!step.rows.every(isChosen)) continue;
+        for (const run of runsOf(step.ran)) pushAll(notes, run.takeNotes(stands(share, i) ? isAnnounced : isOfChange));
       }
     }
     if (notes.length > 0) publishEvents(this.deps.runs, this.deps.proposer, notes, () => done?.());
@@ -382,7 +385,7 @@ export class ClaimedBatch implements BatchTask {
     const reads = [...fixed].filter((row) => row.fate === 'void' && row.written === undefined && row.hasQuorum);
     await Promise.all(reads.map(checkRead));
     const judged = new Map(shares.map((share) => [share, verdictsOf(share.ran)]));
-    this.publish((share, i) => (judged.get(share)?.[i] ?? 'no-quorum') !== 'no-quorum', undefined);
+    this.announce((share, i) => (judged.get(share)?.[i] ?? 'no-quorum') !== 'no-quorum', undefined);
     for (const [share, verdicts] of judged) {
       for (const step of share.ran.slice(verdicts.length)) this.fail(share, step);
       this.answer(share, verdicts.length, verdicts);
@@ -395,22 +398,22 @@ export class ClaimedBatch implements BatchTask {
     answered.forEach((step, i) => this.record(step, verdicts?.[i] ?? 'reply'));
     line.noteBatch(count, steps.length, hasFailed);
     this.deps.advance(line, count);
-    for (const { queued, reply, workUs } of answered) queued.call.end(reply, workUs);
+    for (const { queued, ran } of answered) queued.call.end(ran);
   }
 
   private record(step: Step, verdict: Verdict): void {
-    const { runs, server } = this.deps;
     const { client, command, isRead } = step.queued.call;
     if (verdict !== 'reply') {
-      step.reply = failureReply(command, verdict, runs.coordinator.counts);
+      const failure = failureRun(command, verdict, this.deps.runs.coordinator.counts);
+      // A write that has taken effect out of order gets an error, but has its effects.
+      step.ran =
+        verdict === 'uncertain' && step.rows.every(isChosen) ? joinedRun(failure.reply, runsOf(step.ran)) : failure;
       return;
     }
     for (const { row, state } of step.rows) {
       if (isRead) client.cluster.noteRead(row, modifiedOf(state), false);
-      else runs.noteChange(client, row, step.modified, false);
+      else client.cluster.noteWrite(row, step.modified, false);
     }
-    server.stats.keyspaceHits += step.keyspaceHits;
-    server.stats.keyspaceMisses += step.keyspaceMisses;
   }
 }
 

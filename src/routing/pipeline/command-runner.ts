@@ -1,7 +1,6 @@
 /** Runs one command of a batch on the states that the commands before it have left. Nothing is stored. */
 
 import { IN_PARTS, OTHER_ROWS } from '../../commands/errors-cluster.ts';
-import { ErrorReply, OK, ownBytes, type Reply } from '../../commands/reply.ts';
 import { discardStreams, hasStreams } from '../../commands/streamed-bulk.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { isLoaded, Miss } from '../../keyspace/rows/miss.ts';
@@ -13,12 +12,11 @@ import { wholeLength } from '../../keyspace/state/row-delta.ts';
 import { isDelta } from '../../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
-import type { ClientContext } from '../../dispatch/client.ts';
-import { countHits } from '../../dispatch/hits.ts';
-import { NO_NOTES, type Note } from '../../dispatch/pubsub/notify-events.ts';
+import type { Client } from '../../dispatch/client.ts';
+import { errorTextOf, type Ran, runsOf } from '../../dispatch/effects/run.ts';
 import { expiredNote } from '../../dispatch/pubsub/notify-feed.ts';
 import type { RunDeps } from '../client-command.ts';
-import { DamagedCopy, MIN_LARGE_BYTES, plainState } from '../row-handler.ts';
+import { DamagedCopy, MIN_LARGE_BYTES, ownReplies } from '../row-handler.ts';
 import type { BatchedCommand } from './pipeline-order.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 
@@ -29,20 +27,18 @@ export interface RunRow {
   state: Uint8Array | undefined;
 }
 
-/** One run of a command, and what it has produced. */
+const NOT_RUN: Ran = [];
+
+/** A command or an EXEC in a batch, and what it has produced. */
 export class CommandRun<R extends RunRow = RunRow> {
   readonly call: BatchedCommand;
   readonly rows: readonly R[];
   /** For a read: the elements of the large collections that this node lacks. */
   cells: GivenCells | undefined = undefined;
-  reply: Reply = null;
+  ran: Ran = NOT_RUN;
   hasChanged = false;
-  notes: readonly Note[] = NO_NOTES;
   /** The modification version that a write has left. */
   modified: Version = ZERO_VERSION;
-  keyspaceHits = 0;
-  keyspaceMisses = 0;
-  workUs = 0;
 
   constructor(call: BatchedCommand, rows: readonly R[]) {
     this.call = call;
@@ -65,7 +61,7 @@ export class CommandRunner {
   }
 
   /** Changes the rows only if it returns undefined. After a promise has resolved to true, the caller may try again. */
-  run(run: CommandRun, context: ClientContext): Obstacle | Promise<boolean> | undefined {
+  run(run: CommandRun, client: Client): Obstacle | Promise<boolean> | undefined {
     const { handler, reader } = this.deps;
     const { notify, env } = handler.server;
     const { rows, call } = run;
@@ -76,7 +72,7 @@ export class CommandRunner {
     notify.isForOthers =
       notify.isOn && (notify.isOnForCommands || rows.some(({ state }) => isPast(state, env.clock.wallMs() + 1)));
     try {
-      return call.isRead ? this.read(run, context) : this.write(run, context);
+      return call.isRead ? this.read(run, client) : this.write(run, client);
     } catch (thrown) {
       if (thrown instanceof DamagedCopy || isStorageError(thrown)) return 'alone';
       if (!(thrown instanceof Miss)) throw thrown;
@@ -86,35 +82,26 @@ export class CommandRunner {
     }
   }
 
-  private write(run: CommandRun, context: ClientContext): Obstacle | undefined {
+  private write(run: CommandRun, client: Client): Obstacle | undefined {
     const { handler } = this.deps;
     const { call } = run;
     const row = run.rows[0] as RunRow;
     const ballot = row.ballot as Version;
-    let after: Uint8Array | undefined;
-    if (handler.isPlainSet(call)) {
-      after = plainState(call.args, ballot);
-      run.reply = OK;
-      run.modified = ballot;
-    } else {
-      const reply =
-        call.group !== undefined
-          ? handler.runAll(call.group.calls, [], context.client, row.row, row.state, ballot)
-          : handler.runOnRow(call, context, row.row, row.state, ballot);
-      after = handler.state;
-      const isRefused = reply instanceof ErrorReply && (reply.message === IN_PARTS || reply.message === OTHER_ROWS);
-      if (isRefused || handler.given.missed !== undefined || (after?.length ?? 0) > MAX_VALUE_BYTES) return 'alone';
-      if (handler.watchedStreams.needsTransaction(row.row, row.state, after, ballot)) return 'alone';
-      run.reply = ownBytes(reply);
-      run.notes = handler.notes;
-      run.modified = modifiedOf(after);
-    }
+    const { ran, state: after } =
+      call.group === undefined
+        ? handler.runOnRow(call, client, row.row, row.state, ballot)
+        : handler.runAll(call.group.calls, [], client, row.row, row.state, ballot);
+    const error = errorTextOf(ran);
+    if (error === IN_PARTS || error === OTHER_ROWS || (after?.length ?? 0) > MAX_VALUE_BYTES) return 'alone';
+    if (handler.watchedStreams.needsTransaction(row.row, row.state, after, ballot)) return 'alone';
+    run.ran = ownReplies(ran);
+    run.modified = modifiedOf(after);
     run.hasChanged = after !== row.state;
     row.state = after;
     return undefined;
   }
 
-  private read(run: CommandRun, context: ClientContext): Obstacle | undefined {
+  private read(run: CommandRun, client: Client): Obstacle | undefined {
     const { handler } = this.deps;
     const { call, rows, cells } = run;
     const { command, args, database, group } = call;
@@ -135,7 +122,8 @@ export class CommandRunner {
     for (const { row, state } of rows) handler.given.give(row, state);
     handler.given.cells = cells;
     if (isComposed) handler.allowNestedWork();
-    const reply = group ? handler.replies(group.calls, context.client) : handler.reply(command, args, context);
+    const ran = group ? handler.runEach(group.calls, client) : handler.run(call, client);
+    const reply = runsOf(ran)[0]?.reply;
     if (cells?.isIncomplete === true) {
       discardStreams(reply);
       return 'moved';
@@ -145,14 +133,13 @@ export class CommandRunner {
       discardStreams(reply);
       return 'alone';
     }
-    run.notes = handler.notes;
+    run.ran = ran;
     if (handler.metExpired) {
       if (rows.some(({ ballot }) => ballot === undefined)) return 'expired';
       this.deleteExpired(run);
     }
     // A single string points into a state, which is never reused. Cells are valid only in this tick.
-    run.reply = !hasCells && !isComposed && reply instanceof Uint8Array ? reply : ownBytes(reply);
-    if (command.access === 'read') countHits(run, handler.view);
+    if (hasCells || isComposed || !(reply instanceof Uint8Array)) ownReplies(ran);
     return undefined;
   }
 
@@ -163,7 +150,7 @@ export class CommandRunner {
       const row = seen.expired ? run.rows.find((each) => isNameOf(each.row, seen.head, seen.headLength)) : undefined;
       if (row?.state === undefined) continue;
       row.state = tombstoneOf(row.state);
-      if (server.notify.isOn) run.notes = [expiredNote(view, seen), ...run.notes];
+      if (server.notify.isOn) runsOf(run.ran)[0]?.addFirstNote(expiredNote(view, seen));
     }
   }
 }

@@ -1,11 +1,10 @@
 /** Puts commands on several keys, scripts, EXEC, and PUBLISH and the like into their connection's line. */
 
-import { NULL_ARRAY, type Reply } from '../../commands/reply.ts';
 import { MAX_VALUE_BYTES } from '../../repl/batch/batch-message.ts';
 import { QUORUM } from '../../repl/coordinator/level.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AnyCommand, Client, QueuedCommand } from '../../dispatch/client.ts';
-import { TOLD } from '../../dispatch/observe/observer.ts';
+import { execRun, type Ran, Run } from '../../dispatch/effects/run.ts';
 import type { PendingReply } from '../../dispatch/pending-reply.ts';
 import { trait } from '../../dispatch/scripts/script-traits.ts';
 import type { SeveralRowsDeps } from '../cluster-deps.ts';
@@ -67,7 +66,7 @@ export class LineEntries {
     const asked = runs.levels.ofReads(client);
     const beyond = runs.levels.beyondOf(client);
     const isAtQuorum = rows.every((row) => (isRead ? asked(row) === QUORUM : beyond(row) === undefined));
-    const run = (): Promise<Reply> =>
+    const run = (): Promise<Run> =>
       isRead ? several.read(client, command, args, asked) : several.change(client, command, args, beyond);
     return this.add(arrival, [call], { rows, mayShare: isAtQuorum, run });
   }
@@ -78,23 +77,22 @@ export class LineEntries {
     const { client, startUs } = arrival;
     const rows = [...part.rows.keys()];
     const mayShare = rows.every((row) => beyond(row) === undefined && part.rows.get(row)?.length === 0);
-    const finish = (replies: Reply): Reply => {
-      if (replies === NULL_ARRAY || !Array.isArray(replies)) return replies;
-      return queue.map((queued, i) => {
-        const place = part.places[i] as number;
-        const reply = (place >= 0 ? replies[place] : host.runLocally(queued, client.context)) as Reply;
-        host.server.observer.after(client, queued.command, queued.args, startUs, reply, TOLD);
-        return reply;
+    const finish = (ran: Ran): Run => {
+      if (ran instanceof Run) return ran;
+      const runs = queue.map((queued, i) => {
+        const run = ran[part.places[i] as number] ?? host.runLocally(queued, client.context);
+        host.server.publisher.finishQueued(client, queued, run, startUs);
+        return run;
       });
+      return execRun(runs);
     };
-    const group = { calls: part.calls, publishes: queue.some(publishes), finish };
+    const group = { calls: part.calls, finish };
     return this.add(arrival, part.calls, { rows, mayShare, group, run: () => several.execPart(client, part, beyond) });
   }
 
   /** Adds a command without keys, which runs when the commands before it are answered. */
   addLocal(arrival: Arrival): PendingReply {
-    const finish = (): Reply => this.host.runLocally(arrival, arrival.client.context) as Reply;
-    const group = { calls: [], publishes: publishes(arrival), finish };
+    const group = { calls: [], finish: () => this.host.runLocally(arrival, arrival.client.context) };
     return this.add(arrival, [], { rows: [], mayShare: true, group, run: () => Promise.resolve([]) });
   }
 
@@ -145,9 +143,5 @@ interface Entry {
   readonly mayShare: boolean;
   readonly group?: SeveralKeysRequest['group'];
   /** Runs it alone. */
-  readonly run: () => Promise<Reply>;
-}
-
-function publishes({ command }: QueuedCommand): boolean {
-  return command.flags.includes('pubsub');
+  readonly run: () => Promise<Ran>;
 }

@@ -7,7 +7,6 @@
 
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { Member, MemberId } from '../../cluster/member.ts';
-import type { Reply } from '../../commands/reply.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { BatchStyle } from '../../repl/batch/batch-message.ts';
@@ -15,7 +14,7 @@ import type { BatchProposer } from '../../repl/batch/batch-proposer.ts';
 import type { ReplicaSet } from '../../repl/batch/batch-row.ts';
 import type { ChosenReplicas, ReplicaChoice } from '../../repl/batch/replica-choice.ts';
 import type { Client } from '../../dispatch/client.ts';
-import { TOLD } from '../../dispatch/observe/observer.ts';
+import type { Ran } from '../../dispatch/effects/run.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import { leaseOver, route, type Shortcut } from '../route.ts';
 import { type BatchPlan, chainLength, contendedSlots, type PlanView } from './batch-plan.ts';
@@ -47,8 +46,8 @@ export interface LineSchedulerDeps {
   /** Without it, no batch has claims. */
   readonly proposer: BatchProposer | undefined;
   readonly chain: ChainNode | undefined;
-  /** Runs commands as one transaction. Resolves to their replies, to one error for all, or to null if nothing ran. */
-  transact(client: Client, calls: readonly OrderedCommand[], isOneWrite: boolean): Promise<Reply>;
+  /** Runs commands as one transaction. Resolves to the result of each, or to undefined if nothing ran. */
+  transact(client: Client, calls: readonly OrderedCommand[], isOneWrite: boolean): Promise<readonly Ran[] | undefined>;
 }
 
 export class LineScheduler implements Lines, PlanView {
@@ -225,7 +224,7 @@ export class LineScheduler implements Lines, PlanView {
     const count = line.waiting.findIndex(({ isLocal }) => !isLocal);
     const front = line.waiting.splice(0, count < 0 ? line.waiting.length : count);
     this.resume(line);
-    for (const { call } of front) call.end(null, 0);
+    for (const { call } of front) call.end([]);
   }
 
   /** Returns false if the front of the line must run in another way. */
@@ -332,11 +331,10 @@ export class LineScheduler implements Lines, PlanView {
     const calls = batch.map(({ call }) => call);
     this.counts.batches++;
     this.room -= isOneWrite ? count : FULL_BATCH;
-    const ran = await this.deps.transact((calls[0] as OrderedCommand).client, calls, isOneWrite);
-    if (ran === null) for (const each of batch) each.mayTransact = false;
-    this.advance(line, ran === null ? 0 : count);
-    if (ran !== null)
-      for (const [i, call] of calls.entries()) call.end(Array.isArray(ran) ? (ran[i] as Reply) : ran, TOLD);
+    const results = await this.deps.transact((calls[0] as OrderedCommand).client, calls, isOneWrite);
+    if (results === undefined) for (const each of batch) each.mayTransact = false;
+    this.advance(line, results?.length ?? 0);
+    results?.forEach((ran, i) => calls[i]?.end(ran));
   }
 
   // --- PlanView ------------------------------------------------------------------------------------------------------

@@ -5,7 +5,7 @@
  * front of a line runs alone or as a batch (line-scheduler.ts), and the rest waits until that has ended.
  */
 
-import type { Reply } from '../../commands/reply.ts';
+import type { Ran, Run } from '../../dispatch/effects/run.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { assert } from '../../util/assert.ts';
 import type { Client } from '../../dispatch/client.ts';
@@ -20,14 +20,13 @@ export function orderOf({ cluster, connection }: Pick<Client, 'cluster' | 'conne
 
 /** An EXEC, or a command without keys such as PUBLISH. Commands without keys run when it is answered. */
 export interface Group {
-  /** Its commands with keys, which run atomically. Their replies are its result. */
+  /** Its commands with keys, which run atomically. Their runs are its result. */
   readonly calls: readonly RowCommand[];
-  readonly publishes: boolean;
 }
 
 /** What a batch runs as one step. */
 export interface BatchedCommand extends RowCommand {
-  readonly group?: Pick<Group, 'calls'> | undefined;
+  readonly group?: Group | undefined;
   /** Whether it is expected to write nothing. If it writes after all, it leaves its batch. */
   readonly isRead: boolean;
 }
@@ -36,14 +35,13 @@ export function callsOf(call: BatchedCommand): readonly RowCommand[] {
   return call.group?.calls ?? [call];
 }
 
-/** Divides the replies of all their `callsOf` among these commands. */
-export function regroup(calls: readonly BatchedCommand[], replies: readonly Reply[]): Reply[] {
+/** Divides the runs of all their `callsOf` among these commands. */
+export function regroup(calls: readonly BatchedCommand[], runs: readonly Run[]): Ran[] {
   let at = 0;
-  return calls.map(({ group }) => (group ? replies.slice(at, (at += group.calls.length)) : (replies[at++] as Reply)));
+  return calls.map(({ group }) => (group ? runs.slice(at, (at += group.calls.length)) : (runs[at++] as Run)));
 }
 
 export interface OrderedCommand extends BatchedCommand {
-  readonly group?: Group | undefined;
   /** Whether a batch is cheaper even if no other command joins it. */
   readonly prefersBatch?: boolean;
   /** Whether one of its scripts has the trait. */
@@ -58,7 +56,7 @@ export interface OrderedCommand extends BatchedCommand {
   /** Starts the command alone. `hasWaited` is false if it has only just arrived. */
   begin(hasWaited: boolean): void;
   /** Answers the command, which has run in a batch. */
-  end(reply: Reply, workUs: number): void;
+  end(ran: Ran): void;
 }
 
 export interface Lines {

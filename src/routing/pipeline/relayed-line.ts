@@ -1,9 +1,8 @@
 /** The front of a line, as one request to a lease (relay/relay.ts). Each command or EXEC is one of its steps. */
 
 import { failureText, readFailureText } from '../../commands/errors-cluster.ts';
-import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import type { Client } from '../../dispatch/client.ts';
-import { TOLD } from '../../dispatch/observe/observer.ts';
+import { failedRun } from '../../dispatch/effects/run.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { SeveralRowsDeps } from '../cluster-deps.ts';
 import type { Step } from '../relay/parcel-codec.ts';
@@ -45,22 +44,18 @@ export class RelayedLine implements RelayRequest {
     if (this.isTransaction || count > 1) runs.writes.transactions++;
   }
 
-  ended({ replies, stop }: Relayed): void {
+  ended({ steps, stop }: Relayed): void {
     const { front, runs } = this;
     if (stop === 'uncertain' || stop === 'no-quorum' || stop === 'overloaded') {
       this.scheduler.advance(this.line, front.length);
       for (const { call } of front) {
         const onlyReads = callsOf(call).every((each) => runs.onlyReads(each));
-        call.end(new ErrorReply(onlyReads ? readFailureText(stop) : failureText(stop)), TOLD);
+        call.end(failedRun(onlyReads ? readFailureText(stop) : failureText(stop)));
       }
       return;
     }
-    if (stop === 'declined' || stop === 'unleased') (front[replies.length] as Queued).mayRelay = false;
-    this.scheduler.advance(this.line, replies.length);
-    for (let i = 0; i < replies.length; i++) {
-      const { call } = front[i] as Queued;
-      const ofStep = replies[i] as readonly Reply[];
-      call.end(call.group === undefined ? (ofStep[0] as Reply) : ofStep, TOLD);
-    }
+    if (stop === 'declined' || stop === 'unleased') (front[steps.length] as Queued).mayRelay = false;
+    this.scheduler.advance(this.line, steps.length);
+    steps.forEach((ran, i) => front[i]?.call.end(ran));
   }
 }

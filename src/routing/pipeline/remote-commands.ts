@@ -6,14 +6,15 @@
  * EVALUATE   u32 rows, each: name | u8 has a ballot | [version] | version to run on
  *            u32 commands, each: u32 index of its row | u8 RESP3 | command, as in forward-codec.ts
  *              after EXEC, which needs the capability `shared-reads`: u32 commands, each: command
- * answer     for each command: u8 0 | u8 has changed | u8 hits | u8 misses | u32 µs | events | reply
+ * answer     for each command: u8 0 | u8 has changed | [u8 hits | u8 misses | u32 µs] | events | runs (run-codec.ts)
  *                          or: u8 1 alone, 2 expired, 3 moved, 4 full
  *            for each row: u32 length | new state, or nothing if it is unchanged
  * ```
+ *
+ * Between nodes with the capability `effects` both are compact, and the fields in brackets are left to the runs.
  */
 
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
-import { replyBytes } from '../../commands/reply-size.ts';
 import type { CommandTable } from '../../commands/table.ts';
 import { isRowName } from '../../keyspace/rows/row-name.ts';
 import { modifiedOf } from '../../keyspace/state/given-rows.ts';
@@ -22,10 +23,14 @@ import { MAX_BATCH_BYTES } from '../../repl/batch/batch-message.ts';
 import type { BatchRow } from '../../repl/batch/batch-row.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
-import type { ClientContext, DataServer } from '../../dispatch/client.ts';
+import type { Client, ClientContext, DataServer } from '../../dispatch/client.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
 import { readCommand, writeCommandTo } from '../codecs/forward-codec.ts';
-import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
+import { needsOf, ONLY_KEY, ranBytes, readRan, readRun, writeRan } from '../codecs/run-codec.ts';
+import { joinedRun, runsOf } from '../../dispatch/effects/run.ts';
+import type { CapabilitySet } from '../../schema/capabilities.ts';
+import type { MemberId } from '../../cluster/member.ts';
+import type { RunDeps } from '../client-command.ts';
 import { plainEvents, readEvents, writeEvents } from './batch-events.ts';
 import { CommandRun, type CommandRunner, type Obstacle, type RunRow } from './command-runner.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
@@ -39,12 +44,20 @@ const OBSTACLES = [undefined, 'alone', 'expired', 'moved', 'full'] as const;
 /** The time after which the replica starts no further command. */
 const MAX_EVALUATE_MS = 50;
 
-type RemoteRun = CommandRun<BatchRow> & { readonly context: ClientContext };
+type RemoteRun = CommandRun<BatchRow> & { readonly client: Client };
 
 /** The commands that one replica is asked to run. Each has one key. */
 export class RemoteCommands<R extends RemoteRun> {
   readonly runs: R[] = [];
   private readonly rows = new Map<BatchRow, number>();
+  private readonly deps: RunDeps;
+  private readonly holder: MemberId;
+  private isCompact = false;
+
+  constructor(deps: RunDeps, holder: MemberId) {
+    this.deps = deps;
+    this.holder = holder;
+  }
 
   add(run: R): void {
     const row = run.rows[0] as BatchRow;
@@ -53,15 +66,16 @@ export class RemoteCommands<R extends RemoteRun> {
   }
 
   encode(): Uint8Array {
-    const out = new ByteWriter().u32(this.rows.size);
+    this.isCompact = needsOf(this.deps.view, this.holder) !== undefined;
+    const out = new ByteWriter().compact(this.isCompact).u32(this.rows.size);
     for (const { row, ballot, version } of this.rows.keys()) {
       out.name(row).u8(Number(ballot !== undefined));
       if (ballot !== undefined) putVersion(out, ballot);
       putVersion(out, version as Version);
     }
     out.u32(this.runs.length);
-    for (const { rows, call, context } of this.runs) {
-      writeCommandTo(out.u32(this.rows.get(rows[0] as BatchRow) as number).u8(Number(context.protocol === 3)), call);
+    for (const { rows, call, client } of this.runs) {
+      writeCommandTo(out.u32(this.rows.get(rows[0] as BatchRow) as number).u8(Number(client.protocol === 3)), call);
       if (call.group === undefined) continue;
       out.u32(call.group.calls.length);
       for (const each of call.group.calls) writeCommandTo(out, each);
@@ -72,7 +86,7 @@ export class RemoteCommands<R extends RemoteRun> {
   /** Fills in the results. Returns the commands that could not run. Throws `DamagedError`. */
   take(answer: Uint8Array): Map<R, Obstacle> {
     const stopped = new Map<R, Obstacle>();
-    const from = new ByteReader(copyOf(answer));
+    const from = new ByteReader(copyOf(answer)).compact(this.isCompact);
     for (const run of this.runs) {
       const obstacle = OBSTACLES[from.u8()];
       if (obstacle !== undefined) {
@@ -80,11 +94,11 @@ export class RemoteCommands<R extends RemoteRun> {
         continue;
       }
       run.hasChanged = from.u8() === 1;
-      run.keyspaceHits = from.u8();
-      run.keyspaceMisses = from.u8();
-      run.workUs = from.u32();
-      run.notes = readEvents(from);
-      run.reply = readReplyValue(from);
+      const counters = this.isCompact ? undefined : { hits: from.u8(), misses: from.u8(), workUs: from.u32() };
+      const notes = readEvents(from);
+      const context = { keys: run.rows.map(({ row }) => row), stats: this.deps.server.stats.commands };
+      run.ran = run.call.group === undefined ? readRun(from, context) : readRan(from, context);
+      Object.assign(runsOf(run.ran)[0] ?? {}, counters, { notes });
     }
     for (const row of this.rows.keys()) {
       const state = from.block();
@@ -101,8 +115,8 @@ export interface EvaluateDeps {
   readonly table: CommandTable<ClientContext>;
   readonly coordinator: Pick<Coordinator, 'held' | 'nowMs'>;
   readonly runner: CommandRunner;
-  /** Whether the node that asks has the capability `field-events`. */
-  readonly readsFields: boolean;
+  /** The capabilities of the node that asks. */
+  readonly asker: CapabilitySet | undefined;
 }
 
 interface EvaluatedRow extends RunRow {
@@ -113,7 +127,7 @@ interface EvaluatedRow extends RunRow {
 /** Answers EVALUATE. Throws `DamagedError`. */
 export function evaluate(deps: EvaluateDeps, request: Uint8Array): Promise<Uint8Array> {
   const payload = copyOf(request);
-  const from = new ByteReader(payload);
+  const from = new ByteReader(payload).compact(deps.asker?.has('effects') === true);
   const rows: EvaluatedRow[] = [];
   for (let left = from.u32(); left > 0; left--) {
     const row = from.name();
@@ -154,11 +168,11 @@ function readStep(
 }
 
 async function runAll(
-  { server, coordinator, runner, readsFields }: EvaluateDeps,
+  { server, coordinator, runner, asker }: EvaluateDeps,
   runs: ReadonlyMap<CommandRun<EvaluatedRow>, 2 | 3>,
   rows: readonly EvaluatedRow[],
 ): Promise<Uint8Array> {
-  const out = new ByteWriter();
+  const out = new ByteWriter().compact(asker?.has('effects') === true);
   const standIn = standInFor(server, { isResp3: false, database: 0 });
   const untilMs = coordinator.nowMs() + MAX_EVALUATE_MS;
   let grownBytes = 0;
@@ -173,15 +187,13 @@ async function runAll(
     if (row.before === undefined) return 'moved';
     if (isFull) return 'full';
     for (;;) {
-      const startMs = coordinator.nowMs();
-      const obstacle = startMs > untilMs ? overflow() : runner.run(run, standIn.context);
-      run.workUs += Math.round((coordinator.nowMs() - startMs) * 1_000);
+      const obstacle = coordinator.nowMs() > untilMs ? overflow() : runner.run(run, standIn);
       if (obstacle === undefined) break;
       if (typeof obstacle === 'string') return obstacle;
       if (!(await obstacle)) return 'alone';
     }
     grownBytes += (row.state?.length ?? 0) - (state?.length ?? 0);
-    if (out.length + grownBytes + replyBytes(run.reply) <= MAX_BATCH_BYTES) return undefined;
+    if (out.length + grownBytes + ranBytes(run.ran) <= MAX_BATCH_BYTES) return undefined;
     row.state = state;
     return overflow();
   };
@@ -191,9 +203,11 @@ async function runAll(
     const obstacle = await runOne(run, run.rows[0] as EvaluatedRow);
     out.u8(OBSTACLES.indexOf(obstacle));
     if (obstacle !== undefined) continue;
-    out.u8(Number(run.hasChanged)).u8(run.keyspaceHits).u8(run.keyspaceMisses).u32(run.workUs);
-    const events = run.notes.filter((note) => 'event' in note);
-    writeReplyValue(writeEvents(out, readsFields ? events : plainEvents(events)), run.reply);
+    const { hits, misses, workUs, notes } = joinedRun(null, runsOf(run.ran));
+    out.u8(Number(run.hasChanged));
+    if (!out.isCompact) out.u8(hits).u8(misses).u32(workUs);
+    const events = notes.filter((note) => 'event' in note);
+    writeRan(writeEvents(out, asker?.has('field-events') === true ? events : plainEvents(events)), run.ran, ONLY_KEY);
   }
   for (const { before, state } of rows) out.block(state === before ? EMPTY : (state ?? EMPTY));
   return out.written();

@@ -1,10 +1,9 @@
 /** A command in a connection's line that is no plain command on one key (line-entries.ts). */
 
 import type { Args } from '../../commands/args.ts';
-import type { Reply } from '../../commands/reply.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { AnyCommand, Client } from '../../dispatch/client.ts';
-import { TOLD } from '../../dispatch/observe/observer.ts';
+import { onlyRun, type Ran, type Run } from '../../dispatch/effects/run.ts';
 import { PendingReply } from '../../dispatch/pending-reply.ts';
 import type { RunDeps } from '../client-command.ts';
 import { callsOf, type Group, type OrderedCommand } from './pipeline-order.ts';
@@ -15,10 +14,10 @@ export interface SeveralKeysRequest extends Required<Pick<OrderedCommand, Descri
   /** A copy of the arguments. */
   readonly args: Args;
   readonly startUs: number;
-  /** `finish` gets the replies of the group's calls or an error, runs the commands without keys, and returns the reply. */
-  readonly group: (Group & { finish(replies: Reply): Reply }) | undefined;
+  /** `finish` gets the result of the group's calls, runs the commands without keys, and returns the run of the whole. */
+  readonly group: (Group & { finish(ran: Ran): Run }) | undefined;
   /** Never rejects. */
-  runAlone(): Promise<Reply>;
+  runAlone(): Promise<Ran>;
 }
 
 export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
@@ -62,17 +61,21 @@ export class SeveralKeysCommand extends PendingReply implements OrderedCommand {
   }
 
   begin(): void {
-    // A write reports its time where it runs.
-    void this.request.runAlone().then((reply) => this.end(reply, this.command.access === 'read' ? undefined : TOLD));
+    void this.request.runAlone().then((ran) => this.end(ran));
   }
 
-  end(result: Reply, workUs: number | undefined): void {
-    const { deps, client, command, args, group, rows } = this;
+  end(ran: Ran): void {
+    const { deps, client, group, rows } = this;
     // The failure of a batch does not concern a command that had no part in it.
-    const reply = group === undefined ? result : group.finish(rows.length + group.calls.length === 0 ? [] : result);
-    deps.lines.remove(this);
+    const run = group === undefined ? onlyRun(ran) : group.finish(rows.length + group.calls.length === 0 ? [] : ran);
     deps.writes.underWay -= this.writes;
-    deps.server.observer.after(client, command, args, this.request.startUs, reply, workUs, workUs ?? 0);
+    const served = deps.server.publisher.finish(client, this, run, this.request.startUs);
+    if (served === undefined) this.answer(run);
+    else void served.then(() => this.answer(run));
+  }
+
+  private answer({ reply }: Run): void {
+    this.deps.lines.remove(this);
     this.settle(reply);
   }
 }

@@ -10,7 +10,7 @@
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { areTraces } from '../../dispatch/scripts/script-trace.ts';
+import { hasAnnouncements } from '../../dispatch/effects/publisher.ts';
 import { journalRowOf, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
@@ -23,7 +23,14 @@ import { MAX_RECEIPT_REPLY_BYTES } from '../../repl/lineage/edge.ts';
 import { assert } from '../../util/assert.ts';
 import type { RunDeps } from '../client-command.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
-import { commandsIn, encodeParcelAnswer, type Parcel, type ParcelAnswer, type ParcelFailure } from './parcel-codec.ts';
+import {
+  commandsIn,
+  encodeParcelAnswer,
+  encodeParcelFailure,
+  type Parcel,
+  type ParcelAnswer,
+  type ParcelFailure,
+} from './parcel-codec.ts';
 import { ParcelRun } from './parcel-run.ts';
 
 /** The largest share of its remaining time that a parcel spends waiting for a locked key. */
@@ -31,7 +38,7 @@ const LOCK_WAIT_SHARE = 0.2;
 /** How often a parcel may start again because it needed data from disk. */
 const MAX_LOADS = 64;
 
-type Deps = Pick<RunDeps, 'coordinator' | 'forwarder' | 'handler'>;
+type Deps = Pick<RunDeps, 'coordinator' | 'forwarder' | 'handler' | 'server'>;
 type Ended = (answer: ParcelAnswer | ParcelFailure) => void;
 
 /** A callback of this node, or the request of another. */
@@ -87,7 +94,8 @@ export class HeldParcel implements RoundWork {
     if (this.encoded !== undefined) return undefined;
     const maxAnswerBytes = this.sender instanceof LearnerReply ? MAX_RECEIPT_REPLY_BYTES : Infinity;
     const mayAwaitLock = this.lockedUntilMs === Infinity || coordinator.nowMs() < this.lockedUntilMs;
-    const run = new ParcelRun(handler, rows, this.parcel.requests, { maxAnswerBytes, mayAwaitLock, mayLoad });
+    const { requests, isCompact } = this.parcel;
+    const run = new ParcelRun(handler, rows, requests, { maxAnswerBytes, isCompact, mayAwaitLock, mayLoad });
     this.last = run;
     if (!run.isEmpty) return undefined;
     if (run.loads.length > 0) {
@@ -119,7 +127,7 @@ export class HeldParcel implements RoundWork {
   /** Notifications must be published before their client is answered. */
   tellLearner(version: Version, home: number): void {
     const { last, sender } = this;
-    if (last !== undefined && sender instanceof LearnerReply && areTraces(last.notes))
+    if (last !== undefined && sender instanceof LearnerReply && !this.announces(last))
       sender.tellLearner(version, () => this.encode(), home);
   }
 
@@ -128,7 +136,7 @@ export class HeldParcel implements RoundWork {
     this.isOver = true;
     const { last, sender } = this;
     if (outcome === 'chosen') {
-      if (last !== undefined) this.deps.handler.publish(last.notes);
+      if (last !== undefined) this.announce(last);
       if (!(sender instanceof LearnerReply)) sender(last as ParcelRun);
       else if (!sender.isTold) sender.end(this.encode());
     } else if (outcome !== 'uncertain') this.fail(outcome);
@@ -136,25 +144,34 @@ export class HeldParcel implements RoundWork {
     else void this.findOutcome(this.proposals);
   }
 
-  /** Another node finds its replies by itself, but only this node has the messages to publish. */
+  /** Another node finds its answer by itself, but only this node has the events to announce. */
   private async findOutcome(proposals: OwnRun<ParcelRun>): Promise<void> {
     const { sender, deps } = this;
     if (sender instanceof LearnerReply) {
       this.fail('uncertain');
-      if (listOfRuns(proposals).every(({ result }) => areTraces(result.notes))) return;
+      if (listOfRuns(proposals).every(({ result }) => !this.announces(result))) return;
     }
     const found = await findOwnOutcome(deps, proposals, this.deadlineMs);
-    if (typeof found === 'object') deps.handler.publish(found.result.notes);
+    if (typeof found === 'object') this.announce(found.result);
     if (sender instanceof LearnerReply) return;
     sender(typeof found === 'object' ? found.result : found === 'again' ? 'unleased' : found);
   }
 
+  private announces({ results }: ParcelRun): boolean {
+    return results.some(({ steps }) => steps.some((ran) => hasAnnouncements(ran, this.parcel.isCompact)));
+  }
+
+  private announce({ results }: ParcelRun): void {
+    for (const { steps } of results)
+      for (const ran of steps) this.deps.server.publisher.announce(ran, this.parcel.isCompact);
+  }
+
   private fail(failure: ParcelFailure): void {
-    if (this.sender instanceof LearnerReply) this.sender.end(encodeParcelAnswer(failure));
+    if (this.sender instanceof LearnerReply) this.sender.end(encodeParcelFailure(failure));
     else this.sender(failure);
   }
 
   private encode(): Uint8Array {
-    return (this.encoded ??= encodeParcelAnswer(this.last as ParcelRun));
+    return (this.encoded ??= encodeParcelAnswer(this.last as ParcelRun, this.parcel.isCompact));
   }
 }

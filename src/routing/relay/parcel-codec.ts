@@ -3,35 +3,38 @@
  * connection, and a step has the commands that are atomic together. The bus method is FORWARD; numbers are big-endian.
  *
  * ```
- * parcel    u8 format (8) | u32 origin | u8 1 if it is a learner | u32 ms left | u32 length, name of one key | requests, to the end
- * request   u8 flags: 1 RESP3, 2 transaction, 4 waits for locks | u16 watched keys, each: u32 length, name | versions
+ * parcel    u8 format (8) | u32 origin | u8 flags: 1 learner, 2 compact | u32 ms left | name of one key | requests, to the end
+ * request   u8 flags: 1 RESP3, 2 transaction, 4 waits for locks | u16 watched keys, each: name | versions
  *           u16 steps, each: u16 commands, as in codecs/forward-codec.ts
- * answer    u8 1 | version of the round | u32 keys, each: u32 length, name | version
- *             for each request: u8 why it stopped | the replies of its steps, as an array (codecs/reply-codec.ts)
+ * answer    u8 1 | version of the round | count of keys, each: name | [u8 1 if it has that version, else 0] | version
+ *             for each request: u8 why it stopped | u8 16 | count of steps | the runs of each (codecs/run-codec.ts)
  *           u8 2 no quorum, 3 uncertain, 4 overloaded, 8 no such lease
  * ```
  *
+ * Only the answer to a compact parcel has the byte in brackets, and it leaves out a version that equals the round's.
  * Decoding malformed bytes throws `DamagedError`.
  */
 
 import type { MemberId } from '../../cluster/member.ts';
-import type { Reply } from '../../commands/reply.ts';
+import type { Ran } from '../../dispatch/effects/run.ts';
 import type { Client } from '../../dispatch/client.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
-import type { Version } from '../../keyspace/versions/version.ts';
+import { equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import type { WorkOutcome } from '../../repl/lease/round-work.ts';
 import { readName } from '../../repl/register/row-writes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { pooledCopy } from '../../util/bytes.ts';
 import { type ForwardedCommand, readCommand, readMarks, writeCommandTo, writeMarks } from '../codecs/forward-codec.ts';
-import { readReplyValue, writeReplyValue } from '../codecs/reply-codec.ts';
+import { ARRAY_TAG } from '../codecs/reply-codec.ts';
+import { indexAmong, readRan, type RunContext, writeRan } from '../codecs/run-codec.ts';
 import type { MarkedRows } from '../codecs/transaction-codec.ts';
 import type { RowCommand } from '../row-handler.ts';
 
 export const PARCEL_FORMAT = 8;
 const flag = { RESP3: 1, TRANSACTION: 2, WAITS: 4 } as const;
+const parcelFlag = { LEARNER: 1, COMPACT: 2 } as const;
 const CHOSEN = 1;
 const FAILURES = { 'no-quorum': 2, uncertain: 3, overloaded: 4, unleased: 8 } as const;
 /** After `again` the remaining steps may be relayed again. After `declined` the next one must take another path. */
@@ -55,14 +58,16 @@ export interface Request {
 export interface Parcel {
   readonly origin: MemberId;
   readonly isLearner: boolean;
+  /** Whether its origin gets the effects of the commands with their replies. */
+  readonly isCompact: boolean;
   readonly leftMs: number;
   readonly row: RowName;
   readonly requests: readonly Request[];
 }
 
 export interface Result {
-  /** For each step that has run, the replies of its commands, or a null array if a watched key has changed. */
-  readonly replies: Reply[];
+  /** The result of each step that has run. */
+  readonly steps: Ran[];
   stop: Stop;
 }
 
@@ -89,7 +94,8 @@ const scratch = new ByteWriter();
 
 /** `toSend` may replace the commands of a step. */
 export function encodeParcel(parcel: Parcel, toSend: (step: Step) => Step): Uint8Array {
-  const out = scratch.clear().u8(PARCEL_FORMAT).u32(parcel.origin).u8(Number(parcel.isLearner));
+  const out = scratch.clear().compact(parcel.isCompact).u8(PARCEL_FORMAT).u32(parcel.origin);
+  out.u8((parcel.isLearner ? parcelFlag.LEARNER : 0) | (parcel.isCompact ? parcelFlag.COMPACT : 0));
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(parcel.leftMs)))).name(parcel.row);
   for (const { client, steps, watched, isTransaction, waitsForLocks } of parcel.requests) {
     const protocol = client.protocol === 3 ? flag.RESP3 : 0;
@@ -109,7 +115,11 @@ export function encodeParcel(parcel: Parcel, toSend: (step: Step) => Step): Uint
 export function decodeParcel(payload: Uint8Array, receiver: ParcelReceiver): Parcel {
   const from = new ByteReader(payload, 1);
   const requests: Request[] = [];
-  const parcel = { origin: from.u32(), isLearner: from.u8() === 1, leftMs: from.u32(), row: readName(from), requests };
+  const origin = from.u32();
+  const kind = from.u8();
+  const isLearner = (kind & parcelFlag.LEARNER) !== 0;
+  const { isCompact } = from.compact((kind & parcelFlag.COMPACT) !== 0);
+  const parcel = { origin, isLearner, isCompact, leftMs: from.u32(), row: readName(from), requests };
   do {
     const flags = from.u8();
     if (flags >= 2 * flag.WAITS) throw new DamagedError('a relayed request has unknown flags');
@@ -132,16 +142,32 @@ export function decodeParcel(payload: Uint8Array, receiver: ParcelReceiver): Par
   return parcel;
 }
 
-export function encodeParcelAnswer(answer: ParcelAnswer | ParcelFailure): Uint8Array {
-  if (typeof answer === 'string') return Uint8Array.of(FAILURES[answer]);
-  const out = putVersion(scratch.clear().u8(CHOSEN), answer.version).u32(answer.versions.size);
-  for (const [row, version] of answer.versions) putVersion(out.name(row), version);
-  for (const { stop, replies } of answer.results) writeReplyValue(out.u8(STOPS.indexOf(stop)), replies);
+export function encodeParcelFailure(failure: ParcelFailure): Uint8Array {
+  return Uint8Array.of(FAILURES[failure]);
+}
+
+export function encodeParcelAnswer({ version, versions, results }: ParcelAnswer, isCompact: boolean): Uint8Array {
+  const out = putVersion(scratch.clear().compact(isCompact).u8(CHOSEN), version).count(versions.size);
+  for (const [row, own] of versions) {
+    const isOfRound = isCompact && equalVersions(own, version);
+    out.name(row);
+    if (isCompact) out.u8(Number(isOfRound));
+    if (!isOfRound) putVersion(out, own);
+  }
+  const indexOf = indexAmong(versions);
+  for (const { stop, steps } of results) {
+    out.u8(STOPS.indexOf(stop)).u8(ARRAY_TAG).count(steps.length);
+    for (const ran of steps) writeRan(out, ran, indexOf);
+  }
   return pooledCopy(out.written());
 }
 
 /** Decodes the answer to a parcel of so many requests into new memory. */
-export function decodeParcelAnswer(from: ByteReader, requests: number): ParcelAnswer | ParcelFailure {
+export function decodeParcelAnswer(
+  from: ByteReader,
+  requests: number,
+  stats: RunContext['stats'],
+): ParcelAnswer | ParcelFailure {
   const kind = from.u8();
   if (kind !== CHOSEN) {
     const failure = (Object.keys(FAILURES) as ParcelFailure[]).find((each) => FAILURES[each] === kind);
@@ -150,13 +176,16 @@ export function decodeParcelAnswer(from: ByteReader, requests: number): ParcelAn
   }
   const version = takeVersion(from);
   const versions = new Map<RowName, Version>();
-  for (let left = from.u32(); left > 0; left--) versions.set(from.name(), takeVersion(from));
+  for (let left = from.count(); left > 0; left--)
+    versions.set(from.name(), from.isCompact && from.u8() === 1 ? version : takeVersion(from));
+  const context = { keys: [...versions.keys()], stats };
   const results: Result[] = [];
   while (results.length < requests) {
     const stop = STOPS[from.u8()];
-    const replies = readReplyValue(from);
-    if (stop === undefined || !Array.isArray(replies)) throw new DamagedError('a relayed request has no valid result');
-    results.push({ replies, stop });
+    if (stop === undefined || from.u8() !== ARRAY_TAG) throw new DamagedError('a relayed request has no valid result');
+    const steps: Ran[] = [];
+    for (let left = from.count(); left > 0; left--) steps.push(readRan(from, context));
+    results.push({ steps, stop });
   }
   from.finish();
   return { version, versions, results };

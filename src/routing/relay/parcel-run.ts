@@ -6,11 +6,11 @@
  * Invariant: the steps of a request that have run are a prefix of it, and each has run wholly or not at all.
  */
 
-import { replyBytes } from '../../commands/reply-size.ts';
-import { NULL_ARRAY, type Reply } from '../../commands/reply.ts';
+import { NULL_ARRAY } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import type { Client } from '../../dispatch/client.ts';
-import { NO_NOTES, type Note } from '../../dispatch/pubsub/notify-events.ts';
+import { IN_PARTS } from '../../commands/errors-cluster.ts';
+import { errorTextOf, type Ran, Run } from '../../dispatch/effects/run.ts';
 import { WholeWanted } from '../../dispatch/scripts/script-wholes.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { rowNameOf } from '../../keyspace/rows/row-namer.ts';
@@ -21,7 +21,7 @@ import type { Version } from '../../keyspace/versions/version.ts';
 import type { Obstacle, RoundRows } from '../../repl/lease/round-rows.ts';
 import type { Guess } from '../../repl/transactions/row-guesses.ts';
 import { MAX_ROWS } from '../../repl/transactions/transaction.ts';
-import { asksForParts } from '../large-values.ts';
+import { forEachCommand, ranBytes } from '../codecs/run-codec.ts';
 import {
   errorOf,
   type RanRows,
@@ -34,11 +34,13 @@ import type { ParcelAnswer, Request, Result, Step, Stop } from './parcel-codec.t
 import { isScript } from '../cluster-plan.ts';
 
 const NO_STATES: States = new Map();
-/** An upper bound on what a key or a step adds to an answer, besides its name or its replies. */
+/** An upper bound on what a key adds to an answer, besides its name. */
 const OVERHEAD_BYTES = 16;
 
 export interface RunLimits {
   readonly maxAnswerBytes: number;
+  /** See `Parcel`. */
+  readonly isCompact: boolean;
   /** Whether a request may still wait for a locked key, and for the disk. */
   readonly mayAwaitLock: boolean;
   readonly mayLoad: boolean;
@@ -48,8 +50,6 @@ export class ParcelRun implements ParcelAnswer {
   readonly version: Version;
   readonly versions = new Map<RowName, Version>();
   readonly results: Result[];
-  /** What must be published if the round is chosen. */
-  notes: readonly Note[] = NO_NOTES;
   /** The reads from disk that were started for the steps that could not run. They never reject. */
   readonly loads: Promise<void>[] = [];
   hasFailedLoad = false;
@@ -66,7 +66,7 @@ export class ParcelRun implements ParcelAnswer {
     this.rows = rows;
     this.limits = limits;
     this.version = rows.version;
-    this.results = requests.map(() => ({ replies: [], stop: 'again' }));
+    this.results = requests.map(() => ({ steps: [], stop: 'again' }));
     if (!this.runTogether(requests))
       requests.forEach((request, i) => this.runApart(request, this.results[i] as Result));
     // Requests that outnumber their keys have shared some.
@@ -75,7 +75,7 @@ export class ParcelRun implements ParcelAnswer {
 
   /** Whether it has nothing to tell the origin. */
   get isEmpty(): boolean {
-    return this.results.every(({ replies, stop }) => replies.length === 0 && stop === 'again');
+    return this.results.every(({ steps, stop }) => steps.length === 0 && stop === 'again');
   }
 
   /** Returns false, with no effect, unless every command has run just as it would alone. */
@@ -92,15 +92,14 @@ export class ParcelRun implements ParcelAnswer {
     }
     if (ends.length === 1 || !this.handler.maySpanClients) return false;
     const endsAfter = (count: number): boolean => count < calls.length && this.rows.isFull && ends.includes(count);
-    const ran = this.runView(calls, clients[0] as Client, { guess: this.read, isOptional: true, clients, endsAfter });
-    // A WATCH would miss a new key that one client creates and the next deletes.
-    if (ran === undefined || this.handler.stagedRows > ran.writes.size || !this.commit(ran)) return false;
+    const made = this.runView(calls, clients[0] as Client, { guess: this.read, isOptional: true, clients, endsAfter });
+    if (made === undefined || made.ran instanceof Run || !this.commit(made)) return false;
     let at = 0;
     for (const [i, { steps }] of requests.entries()) {
       const result = this.results[i] as Result;
       for (const { length } of steps) {
-        if (at + length > ran.replies.length) return true;
-        result.replies.push(ran.replies.slice(at, (at += length)));
+        if (at + length > made.ran.length) return true;
+        result.steps.push(made.ran.slice(at, (at += length)));
       }
       result.stop = 'done';
     }
@@ -111,30 +110,30 @@ export class ParcelRun implements ParcelAnswer {
     for (const step of request.steps) {
       const isFirst = this.answerBytes === 0;
       if (!isFirst && this.rows.isFull) return;
-      const replies = this.runStep(request, step);
-      if (replies === undefined) {
+      const ran = this.runStep(request, step);
+      if (ran === undefined) {
         result.stop = this.stopOf(request);
-        if (this.obstacle === 'cold') this.loadAhead(request.steps.slice(result.replies.length));
+        if (this.obstacle === 'cold') this.loadAhead(request.steps.slice(result.steps.length));
         return;
       }
-      result.replies.push(replies);
+      result.steps.push(this.limits.isCompact ? ran : forEachCommand(ran, step.length));
     }
     result.stop = 'done';
   }
 
-  private runStep({ client, watched }: Request, step: Step): Reply | undefined {
+  private runStep({ client, watched }: Request, step: Step): Ran | undefined {
     this.obstacle = undefined;
     if (watched !== undefined) {
       const wallMs = this.handler.server.env.clock.wallMs();
       for (const [row, marks] of watched) {
         const now = this.read(row);
-        if (now && marks.some((then) => isRowChanged(then, markOfState(now.value, wallMs)))) return NULL_ARRAY;
+        if (now && marks.some((then) => isRowChanged(then, markOfState(now.value, wallMs)))) return new Run(NULL_ARRAY);
       }
       if (this.obstacle !== undefined) return undefined;
     }
     const isOptional = step.length === 1 && !isScript((step[0] as RowCommand).command);
-    const ran = this.runView(step, client, { guess: this.read, isOptional, clients: undefined, endsAfter: undefined });
-    return ran !== undefined && this.commit(ran) ? ran.replies : undefined;
+    const made = this.runView(step, client, { guess: this.read, isOptional, clients: undefined, endsAfter: undefined });
+    return made !== undefined && this.commit(made) ? made.ran : undefined;
   }
 
   private stopOf({ waitsForLocks }: Request): Stop {
@@ -148,11 +147,11 @@ export class ParcelRun implements ParcelAnswer {
   private runView(calls: Step, client: Client, options: RowsOptions): RanRows | undefined {
     this.used = [];
     try {
-      const ran = this.handler.runRows(calls, client, NO_STATES, this.version, options);
-      if ('writes' in ran) return asksForParts(ran.replies[0]) ? undefined : ran;
-      if ('load' in ran) {
+      const made = this.handler.runRows(calls, client, NO_STATES, this.version, options);
+      if ('writes' in made) return errorTextOf(made.ran) === IN_PARTS ? undefined : made;
+      if ('load' in made) {
         this.obstacle ??= 'cold';
-        this.loads.push(ran.load());
+        this.loads.push(made.load());
       }
     } catch (thrown) {
       if (!(thrown instanceof WholeWanted) && !isStorageError(thrown) && errorOf(thrown) === undefined) throw thrown;
@@ -161,9 +160,9 @@ export class ParcelRun implements ParcelAnswer {
   }
 
   /** Adds the view's writes to the round. Returns false, with no effect, if the answer would become too long. */
-  private commit({ replies, writes }: RanRows): boolean {
+  private commit({ ran, writes }: RanRows): boolean {
     const { used, versions, rows } = this;
-    let bytes = this.answerBytes + OVERHEAD_BYTES * (1 + replies.length + used.length) + replyBytes(replies);
+    let bytes = this.answerBytes + OVERHEAD_BYTES * (1 + used.length) + ranBytes(ran);
     for (const { row } of used) bytes += row.length;
     if (bytes > this.limits.maxAnswerBytes || used.length > MAX_ROWS) return false;
     this.answerBytes = bytes;
@@ -173,8 +172,6 @@ export class ParcelRun implements ParcelAnswer {
       versions.set(row, this.version);
     }
     for (const { row, state } of used) if (!versions.has(row)) versions.set(row, modifiedOf(state));
-    const { notes } = this.handler;
-    if (notes.length > 0) this.notes = this.notes.concat(notes);
     return true;
   }
 

@@ -1,12 +1,13 @@
 /**
- * Takes the commands of this node's clients to the leaseholder, which may be this node, and brings back their replies
+ * Takes the commands of this node's clients to the leaseholder, which may be this node, and brings back their runs
  * (docs/design/lease.md). The requests of one tick travel as one parcel, which is forwarded at most once like any other
  * write (repl/forwarding/forward.ts). So the id, the receipt and the answer are paid for once for all of them.
  */
 
 import type { Answer } from '../../cluster/bus.ts';
 import type { MemberId } from '../../cluster/member.ts';
-import { ErrorReply, type Reply } from '../../commands/reply.ts';
+import { failedRun, type Ran } from '../../dispatch/effects/run.ts';
+import { needsOf } from '../codecs/run-codec.ts';
 import type { Client } from '../../dispatch/client.ts';
 import type { ClusterDeps } from '../../dispatch/cluster/router.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
@@ -51,7 +52,7 @@ const NONE: readonly never[] = [];
 
 export interface Relayed {
   /** See `Result`. The other steps have had no effect, unless `stop` is `uncertain`. */
-  readonly replies: readonly Reply[];
+  readonly steps: readonly Ran[];
   readonly stop: Stop | ParcelFailure;
   /** The keys that the steps have written. If they may have used keys that they do not declare, these include those of the other requests in its parcel. */
   readonly written: readonly RowName[];
@@ -65,12 +66,12 @@ export interface RelayRequest extends Request {
   ended(relayed: Relayed): void;
 }
 
-/** The replies of a step, or one error for all its commands. After `declined` and `unleased` it must take another path. */
-export type RelayedStep = { readonly reply: Reply; readonly written: readonly RowName[] } | 'declined' | 'unleased';
+/** The result of a step. After `declined` and `unleased` it must take another path. */
+export type RelayedStep = { readonly ran: Ran; readonly written: readonly RowName[] } | 'declined' | 'unleased';
 
 export class CommandRelay implements ParcelReceiver {
   readonly together: Hooked<UsedTogether>;
-  private readonly runs: RunDeps;
+  readonly runs: RunDeps;
   private readonly host: ClusterDeps;
   private readonly sent: SentScripts;
   private readonly leasesHook: Hooked<WorkLeases>;
@@ -107,10 +108,10 @@ export class CommandRelay implements ParcelReceiver {
     this.isDue = true;
     const { client, steps, watched, isTransaction, waitsForLocks, rows, deadlineMs } = request;
     return new Promise((resolve) => {
-      const ended = ({ replies, stop, written }: Relayed): void => {
+      const ended = ({ steps: results, stop, written }: Relayed): void => {
         if (stop === 'declined' || stop === 'unleased') resolve(stop);
-        else if (stop === 'done' || stop === 'again') resolve({ reply: replies[0] as Reply, written });
-        else resolve({ reply: new ErrorReply(failureText(stop)), written });
+        else if (stop === 'done' || stop === 'again') resolve({ ran: results[0] as Ran, written });
+        else resolve({ ran: failedRun(failureText(stop)), written });
       };
       this.add(lease, { client, steps, watched, isTransaction, waitsForLocks, rows, deadlineMs, ended });
     });
@@ -138,7 +139,9 @@ export class CommandRelay implements ParcelReceiver {
     const { coordinator, forwarder, self: origin } = this.runs;
     const { firstRow: row, requests, deadlineMs, lease } = sent;
     const isLearner = lease.holder !== origin && forwarder.learnerFor(slotOfRow(row)) !== 0;
-    const parcel = { origin, isLearner, leftMs: deadlineMs - coordinator.nowMs(), row, requests };
+    sent.needs = needsOf(this.runs.view, lease.holder);
+    const isCompact = lease.holder === origin || sent.needs !== undefined;
+    const parcel = { origin, isLearner, isCompact, leftMs: deadlineMs - coordinator.nowMs(), row, requests };
     if (lease.holder === origin) this.submit(new HeldParcel(this.runs, parcel, (answer) => this.ended(sent, answer)));
     else {
       const payload = encodeParcel(parcel, sent.hasScripts ? this.sent.senderTo(lease.holder) : asItIs);
@@ -162,28 +165,33 @@ export class CommandRelay implements ParcelReceiver {
     const hasTime = runs.coordinator.nowMs() < request.deadlineMs;
     const onlyReads = request.steps.flat().every((call) => runs.onlyReads(call));
     const mayRepeat = failure === 'uncertain' ? onlyReads : failure !== 'overloaded';
-    request.ended({ replies: NONE, stop: mayRepeat ? (hasTime ? 'unleased' : 'no-quorum') : failure, written: NONE });
+    request.ended({ steps: NONE, stop: mayRepeat ? (hasTime ? 'unleased' : 'no-quorum') : failure, written: NONE });
   }
 
-  private answer(parcel: SentParcel, request: RelayRequest, { replies, stop }: Result, answer: ParcelAnswer): void {
+  private answer(
+    parcel: SentParcel,
+    request: RelayRequest,
+    { steps: results, stop }: Result,
+    answer: ParcelAnswer,
+  ): void {
     // A parcel of its own can wait at the leaseholder for a lock or the disk, without holding up other clients.
-    if (replies.length === 0 && stop === 'again') {
+    if (results.length === 0 && stop === 'again') {
       this.start(new SentParcel(this, parcel.lease, request));
       return;
     }
     const { client, steps } = request;
     const { version, versions } = answer;
     const written: RowName[] = [];
-    if (parcel.hasScripts) replies.forEach((reply, i) => this.sent.ran(parcel.lease.holder, steps[i] as Step, reply));
+    if (parcel.hasScripts) results.forEach((ran, i) => this.sent.ran(parcel.lease.holder, steps[i] as Step, ran));
     for (const row of steps.some(mayUseOtherKeys) ? versions.keys() : request.rows) {
       const seen = versions.get(row);
       if (seen === undefined) continue;
       if (equalVersions(seen, version)) {
         written.push(row);
-        this.runs.noteChange(client, row, version, false);
+        client.cluster.noteWrite(row, version, false);
       } else client.cluster.noteRead(row, seen, false);
     }
-    request.ended({ replies, stop, written });
+    request.ended({ steps: results, stop, written });
   }
 
   // --- at the leaseholder ------------------------------------------------------------------------------------------
@@ -235,6 +243,7 @@ class SentParcel implements ForwardTask {
   readonly firstRow: RowName;
   lease: LeaseAddress;
   deadlineMs = Infinity;
+  needs: ForwardTask['needs'] = undefined;
   hasScripts = false;
   copiedBytes = 0;
   private readonly relay: CommandRelay;
@@ -280,7 +289,8 @@ class SentParcel implements ForwardTask {
   answered(payload: Uint8Array, start: number, end: number): void {
     let answer: ParcelAnswer | ParcelFailure = 'uncertain';
     try {
-      answer = decodeParcelAnswer(new ByteReader(payload, start, end), this.requests.length);
+      const from = new ByteReader(payload, start, end).compact(this.needs !== undefined);
+      answer = decodeParcelAnswer(from, this.requests.length, this.relay.runs.server.stats.commands);
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
     }

@@ -168,14 +168,13 @@ function byAccept(): string[] {
   const replica = benchReplica(store, new BenchView(threeMembers()), state, hlc);
   const keyspace = new Keyspace({ store, state, hlc, actor: 1 });
   const { client, server } = new CommandRunner();
-  const { context } = client;
   const clock = { wallMs: () => BENCH_MS, monotonicUs: () => 0 };
   const handler = new RowHandler({
     following: new Following(keyspace.hooks, () => {}),
     keyspace,
     env: { ...server.env, clock },
     notify: server.notify,
-    observer: server.observer,
+    collector: server.collector,
   });
   const table = new CommandTable([...stringCommands, ...keyCommands, ...COLLECTIONS]);
   const journal = new Journal(store);
@@ -195,8 +194,7 @@ function byAccept(): string[] {
     assert.ok(command !== undefined);
     // Otherwise XGROUP gives the stream a new version, and no record here would keep an older one.
     handler.watchedStreams.add(row);
-    handler.runOnRow({ command, args, database: 0 }, context, row, held(row), ballot(count));
-    accept(row, handler.state);
+    accept(row, handler.runOnRow({ command, args, database: 0 }, client, row, held(row), ballot(count)).state);
   }
 
   const row = rowOf('row');

@@ -19,6 +19,7 @@ import {
   takeResults,
   withResults,
 } from '../../../src/routing/pipeline/chain-message.ts';
+import { Run } from '../../../src/dispatch/effects/run.ts';
 import { EMPTY } from '../../../src/util/bytes.ts';
 
 const command = { access: 'update' } as AnyCommand;
@@ -26,7 +27,7 @@ const resolver: ItemResolver = {
   commandOf: (args) => (args.text(0) === 'incr' ? command : undefined),
   rowAt: (database, args, i) => rowNameOf(database, args.at(i), 0, args.length(i)),
 };
-const terms = { id: 2 ** 50, expiry: 2 ** 50 + 9, isResp3: true, cut: 256 };
+const terms = { id: 2 ** 50, expiry: 2 ** 50 + 9, isResp3: true, isCompact: true, cut: 256 };
 
 /** With a `keyAt` of 0, the item fetches a state. */
 function item(position: number, keyAt = 1, name = 'incr'): ChainItem {
@@ -40,34 +41,40 @@ function item(position: number, keyAt = 1, name = 'incr'): ChainItem {
 }
 
 function requestOf(...items: ChainItem[]): Uint8Array {
-  return encodeChain({ ...terms, rest: encodeParts([{ member: 1, items }]) }, terms.cut);
+  return encodeChain({ ...terms, rest: encodeParts([{ member: 1, items }], true) }, terms.cut);
 }
 
-void test('each node of a chain gets its items, and the results before the cut come back', () => {
-  const parts = [
-    { member: 7, items: [item(0), item(2, 0), item(255)] },
-    { member: 4, items: [item(1), item(2, 0), item(3)] },
-  ];
-  const first = { ...terms, rest: encodeParts(parts) };
-  const [near, second] = decodeChain(encodeChain(first, 256), resolver);
-  const [far, last] = decodeChain(encodeChain(second, 200), resolver);
-  assert.deepEqual([first, second, last].map(nextMember), [7, 4, undefined]);
-  assert.deepEqual({ ...last, rest: 0 }, { ...terms, cut: 200, rest: 0 });
-  const ran = [...near, ...far];
-  for (const [i, each] of ran.entries())
-    if (each.position < 3)
-      Object.assign(each, { reply: [i, null], isHit: i > 0, workUs: i, modified: { stamp: i, actor: 1 } });
-  const answer = withResults(withResults(encodeCut(3), far), near);
-  takeResults(answer, parts);
-  const shown = (each: ChainItem): unknown => Object.assign({}, each, { call: each.call?.args.text(1) });
-  assert.deepEqual(
-    parts.flatMap(({ items }) => items.map(shown)),
-    ran.map(shown),
-  );
-  assert.deepEqual([answer, encodeCut(256), withResults(EMPTY, near)].map(cutOf), [3, 256, undefined]);
-  for (let end = 0; end < answer.length; end++)
-    assert.throws(() => takeResults(answer.subarray(0, end), parts), DamagedError);
-});
+for (const isCompact of [true, false]) {
+  void test(`each node of a chain gets its items, and the results before the cut come back; compact: ${isCompact}`, () => {
+    const parts = [
+      { member: 7, items: [item(0), item(2, 0), item(255)] },
+      { member: 4, items: [item(1), item(2, 0), item(3)] },
+    ];
+    const first = { ...terms, isCompact, rest: encodeParts(parts, isCompact) };
+    const [near, second] = decodeChain(encodeChain(first, 256), resolver);
+    const [far, last] = decodeChain(encodeChain(second, 200), resolver);
+    assert.deepEqual([first, second, last].map(nextMember), [7, 4, undefined]);
+    assert.deepEqual({ ...last, rest: 0 }, { ...terms, isCompact, cut: 200, rest: 0 });
+    const ran = [...near, ...far];
+    for (const [i, each] of ran.entries()) {
+      if (each.position >= 3) continue;
+      each.modified = { stamp: i, actor: 1 };
+      each.run = Object.assign(new Run([i, null]), { workUs: i, wasElsewhere: true });
+      each.run[each.writes ? 'changes' : i > 1 ? 'hits' : 'misses'] = 1;
+    }
+    const answer = withResults(withResults(encodeCut(3), far, isCompact), near, isCompact);
+    const take = (end: number): void =>
+      takeResults(new ByteReader(answer, 0, end).compact(isCompact), parts, { named: () => undefined });
+    take(answer.length);
+    const shown = (each: ChainItem): unknown => Object.assign({}, each, { call: each.call?.args.text(1) });
+    assert.deepEqual(
+      parts.flatMap(({ items }) => items.map(shown)),
+      ran.map(shown),
+    );
+    assert.deepEqual([answer, encodeCut(256), withResults(EMPTY, near, isCompact)].map(cutOf), [3, 256, undefined]);
+    for (let end = 0; end < answer.length; end++) assert.throws(() => take(end), DamagedError);
+  });
+}
 
 void test('a malformed CHAIN is refused', () => {
   const whole = requestOf(item(0), item(1, 0));

@@ -79,8 +79,8 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
   endsTransactionEarly: {
     why: 'EXEC drops its queue before the commit, and fails when the commit of a linked key misses the cache',
     file: 'dispatch/transaction.js',
-    find: 'return replies.some(',
-    replace: 'forgetTransaction(client); return replies.some(',
+    find: 'return runs.some(',
+    replace: 'forgetTransaction(client); return runs.some(',
     needs: 'linked centres',
   },
   addsRelinkedCounters: {

@@ -273,7 +273,7 @@ export const mutants = {
   },
   retriesUncertainPops: {
     why: 'a pop for a waiter whose outcome is unknown is made again, and what the first one took is lost',
-    file: 'routing/cluster-waits.js',
+    file: 'routing/put-back.js',
     find: 'return PASSING.has(reply.message);',
     replace: 'return true;',
     nodes: 3,

@@ -1,0 +1,104 @@
+/** Calls handlers, on every path, and collects their effects in a `Run`. It publishes nothing. */
+
+import type { Args } from '../../commands/args.ts';
+import { CommandError } from '../../commands/errors.ts';
+import type { Reply } from '../../commands/reply.ts';
+import { inOneGo } from '../../commands/sliced.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import { headText } from '../../keyspace/rows/seen-rows.ts';
+import type { View } from '../../keyspace/rows/view.ts';
+import type { AnyCommand, ClientContext } from '../client.ts';
+import type { NotifyFeed, RowsBefore } from '../pubsub/notify-feed.ts';
+import { Run } from './run.ts';
+
+/** Whether the run has created a key that clients may be waiting to take an element from. */
+function isNewQueue({ type, typeBefore }: Row): boolean {
+  return type !== typeBefore && (type === rowType.LIST || type === rowType.SORTED_SET);
+}
+
+/**
+ * Which changed keys a run lists. `queues` are the lists and sorted sets that it has created, and the key that a blocking
+ * pop has emptied. That is enough in a cluster, whose replicas report changes to client-side caches and to waiters.
+ */
+export type Listed = 'all' | 'queues' | 'none';
+
+export class Collector {
+  /** The run whose handler was called last. */
+  current = new Run();
+  private readonly notify: NotifyFeed;
+
+  constructor(notify: NotifyFeed) {
+    this.notify = notify;
+  }
+
+  /** Calls the handler of a client's command, or resumes its script. Throws what the handler throws. */
+  run(
+    run: Run,
+    view: View,
+    command: AnyCommand,
+    args: Args,
+    context: ClientContext,
+    listed: Listed,
+  ): Reply | Promise<Reply> {
+    this.current = run;
+    // Each command of an EXEC has a run of its own.
+    if (command.runs === 'queue') return callHandler(view, command, args, context);
+    view.uses.beginRun(run);
+    let reply: Reply | Promise<Reply>;
+    try {
+      const isScript = command.runs !== undefined;
+      reply = isScript ? callHandler(view, command, args, context) : this.call(view, command, args, context);
+    } catch (thrown) {
+      // An EXEC commits whatever its failed command has staged.
+      if (thrown instanceof CommandError) noteWrites(run, view, command, listed);
+      throw thrown;
+    }
+    noteWrites(run, view, command, listed);
+    return reply;
+  }
+
+  /** Calls the handler of one command of the current run, which may be a script. */
+  call(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
+    const { notify } = this;
+    view.uses.beginCommand();
+    const before = notify.isActive ? notify.mark(view) : undefined;
+    let reply: Reply | Promise<Reply>;
+    try {
+      reply = callHandler(view, command, args, context);
+    } catch (thrown) {
+      if (thrown instanceof CommandError) this.collect(view, command, args, before);
+      throw thrown;
+    }
+    this.collect(view, command, args, before);
+    return reply;
+  }
+
+  private collect(view: View, command: AnyCommand, args: Args, before: RowsBefore | undefined): void {
+    countLookups(this.current, view, command);
+    if (before !== undefined) this.notify.collect(this.current, view, command, args, before);
+  }
+}
+
+/** Adds the lookups of the view's last command. A read that is spread over several ticks has no other effect. */
+export function countLookups(run: Run, { uses }: View, { access, tellsMisses, marksClient }: AnyCommand): void {
+  if (access === 'read' ? marksClient === true : tellsMisses !== true) return;
+  run.hits += uses.hits;
+  run.misses += uses.misses;
+}
+
+function callHandler(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
+  if (command.run !== undefined) return command.run(view, args, context);
+  return inOneGo((command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
+}
+
+function noteWrites(run: Run, { uses }: View, { blocks }: AnyCommand, listed: Listed): void {
+  for (let i = 0; i < uses.count; i++) {
+    const row = uses.rows[i] as Row;
+    if (row.changes === row.changesBefore) continue;
+    run.changes++;
+    const { type, live, isSeen } = row;
+    if (listed === 'all' || (listed === 'queues' && (live ? isNewQueue(row) : blocks !== undefined)))
+      run.addWritten({ row: headText(row), type, isSeen, lostDeadlineMs: live ? 0 : row.lostDeadlineMs });
+  }
+}
