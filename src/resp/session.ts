@@ -275,7 +275,7 @@ export class Session<Client> implements AnySession, ConnectionEvents, ClientConn
   onEnd(): void {
     this.isInputOver = true;
     this.sender.noteProgress();
-    if (this.isBlocked) this.close();
+    if (this.isBlocked) this.hangUp();
     else if (this.halted === 0) this.closeAfterReply();
   }
 

@@ -430,7 +430,6 @@ export class ClientCommand
       void this.showInSlices(call, read);
       return;
     }
-    deps.server.publisher.announce(run);
     if (isDelta(state)) run.reply = ownBytes(run.reply);
     this.finish(isDelta(state) ? run : owned(run));
   }

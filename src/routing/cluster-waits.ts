@@ -98,6 +98,8 @@ export class ClusterWaits implements SharedWaits {
   private readonly relayed = new Set<Waiter>();
   private readonly startingPoints = new StartingPoints();
   private readonly passes: WaitPasses;
+  /** The pops that a pass is trying, with the row of that pass. */
+  private readonly inTurn = new Map<Waiter, RowName>();
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
   /** The number of tries that may write, and of elements that are being put back. */
@@ -418,6 +420,9 @@ export class ClusterWaits implements SharedWaits {
   private async serveInOrder(row: RowName, waiters: Iterable<Waiter>): Promise<void> {
     for (const waiter of waiters) {
       await this.server.pause.over();
+      // As in Redis, the key that was filled first serves its waiters first. A pass that waits has no try, so there is no cycle.
+      const earlier = this.inTurn.get(waiter);
+      if (earlier !== undefined) await this.passes.over(earlier).then(() => this.server.pause.over());
       const at = this.isWaiting(waiter) ? this.blocked.placeOf(waiter, row) : undefined;
       if (at === undefined) continue;
       if (waiter.isTrying) {
@@ -425,7 +430,9 @@ export class ClusterWaits implements SharedWaits {
         continue;
       }
       this.beginTry(waiter);
+      if (isConsumed(waiter.blocks)) this.inTurn.set(waiter, row);
       const mayHaveMore = await this.tryWord(waiter, row, at, false);
+      this.inTurn.delete(waiter);
       this.rest(waiter);
       // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
       if (!mayHaveMore && isConsumed(waiter.blocks)) return;

@@ -168,6 +168,7 @@ export class ForwardedReads {
       const isTooLong = ranBytes(run) > MAX_CARRIED_BYTES;
       if (isTooLong) discardStreams(run.reply);
       else if (mayStream) run.reply = this.runs.streams.keep(run.reply);
+      if (!isTooLong) this.server.publisher.announce(run, isCompact);
       const told = isTooLong ? failedRun(TOO_LONG_TO_SEND) : run;
       answer(encodeForwardAnswer(standIn.cluster.session.highest, told, isCompact));
     });

@@ -173,7 +173,6 @@ export class SeveralReads {
     const { wanted, given } = handler;
     if (wanted !== undefined) return { missed: undefined, wanted };
     if (given.missed !== undefined) return { missed: given.missed };
-    this.host.server.publisher.announce(run);
     return ownReplies(run);
   }
 
@@ -222,13 +221,12 @@ export class SeveralReads {
   }
 
   /**
-   * Deletes an expired key by running EXISTS as a write. Any command that runs as a write deletes its key if the key
-   * has expired.
+   * Any command that runs as a write deletes its key if the key has expired. OBJECT does nothing else, and publishes no
+   * `keymiss`.
    */
   private deleteExpired(client: Client, row: RowName): Promise<Reply> {
-    const exists = this.host.table.get('exists') as AnyCommand;
-    const words = Args.of('exists', keyOfHead(Buffer.from(row, 'latin1')));
-    const run = this.runs.part(client, exists, words, row);
+    const words = Args.of('object', 'refcount', keyOfHead(Buffer.from(row, 'latin1')));
+    const run = this.runs.part(client, this.host.table.resolve(words) as AnyCommand, words, row);
     run.change();
     return whenSettled(run);
   }

@@ -34,6 +34,11 @@ export class WaitPasses {
     this.passes.set(row, { ended: tries.finally(end), moves: [] });
   }
 
+  /** Resolves when the row's present pass is over. */
+  async over(row: RowName): Promise<void> {
+    await this.passes.get(row)?.ended;
+  }
+
   /** A waiter of this row has woken others, which are served when the promise resolves. */
   moved(row: RowName, served: Promise<void>): void {
     this.passes.get(row)?.moves.push(served);
