@@ -21,6 +21,7 @@ const FIXED: readonly Step[] = [
   testStep('test/access/walk.test'),
   testStep('test/docs/references.test'),
   testStep('test/sim/node/combined.test'),
+  testStep('test/sim/effects/same-effects.test'),
   ...PROTOCOLS.map((name) => testStep(`test/sim/node/${name}.test`)),
   testStep('test/sim/archive/archive.test'),
   programStep('simulated', 'test/sim/cost/main'),

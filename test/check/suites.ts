@@ -120,6 +120,12 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'simulated',
     runs: ['--seeds 5'],
   }),
+  'sim:effects': program({
+    about: 'what clients observe on every path of a write, against a standalone node',
+    path: 'test/sim/effects/main',
+    lane: 'simulated',
+    runs: ['--seed 3 --seeds 6'],
+  }),
   'sim:archive': program({
     about: 'the archive on a simulated store that delays, and loses replies and files',
     path: 'test/sim/archive/main',
@@ -263,7 +269,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: "the manual's commands for the Helm chart, on a real control plane and under load",
     path: 'test/kubernetes/main',
     lane: 'alone',
-    runs: [''],
+    runs: ['', '--only upgrade --release c29f7863'],
     needs: ['network namespaces', 'iptables', 'kubernetes', 'helm', 'etcd', 'coredns', 'git history'],
   }),
   kubelet: program({
