@@ -459,16 +459,19 @@ test('a client that has sent its last byte still gets its answers, unless it wai
   plain.sendEnd();
   waits.send('slow\r\nx\r\n');
   waits.sendEnd();
-  blocked.send('block\r\n');
+  blocked.send('x\r\nblock\r\n');
   blocked.sendEnd();
   await resp.settle();
-  assert.deepEqual([plain.isEnded, waits.isEnded, blocked.isDestroyed], [false, false, true]);
+  assert.deepEqual(
+    [plain.isEnded, waits.isEnded, (blocked.events as unknown as ClientConnection).isOpen],
+    [false, false, false],
+  );
   slow.resolve('late');
   resp.makeDurable(1);
   await resp.settle();
   assert.deepEqual([plain.received, plain.isEnded], ['+OK\r\n', true]);
   assert.deepEqual([waits.received, waits.isEnded], ['$4\r\nlate\r\n+OK\r\n', true]);
-  assert.equal(blocked.received, '');
+  assert.deepEqual([blocked.received, blocked.isEnded], ['+OK\r\n', true]);
 });
 
 test('a paused client runs nothing until it is resumed, however often either is called', async () => {
