@@ -345,6 +345,7 @@ export class RowHandler {
           this.large.isLongString(state, isEventual);
     this.begin(call.database, mayStream);
     this.given.cells = call.cells;
+    this.given.isEventual = isEventual;
     this.given.give(row, state);
     this.allowLongWork(call);
     const ran = this.run(call, client);

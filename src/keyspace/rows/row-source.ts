@@ -17,8 +17,8 @@ export interface GivenCells {
 
 export interface RowSource {
   readonly cells?: GivenCells | undefined;
-  /** Whether what the view stages is proposed to replicas, instead of being committed locally. */
-  readonly isReplicated?: boolean;
+  /** Whether what the view stages is an eventual write, which must not wait for a majority. */
+  readonly isEventual?: boolean;
   /** The row counts, if the source covers the whole database. May throw `Miss`. */
   readonly counts?: CountedRows;
   /**

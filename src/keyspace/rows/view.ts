@@ -240,11 +240,11 @@ export class View extends DatabaseView {
    */
   setString(row: Row, value: Uint8Array, expiresAtMs: number): void {
     const { length } = value;
-    // Switching the feature on takes a majority. An overwrite at a level below quorum must not wait for that, so in a
-    // cluster only a value that cannot be stored otherwise waits.
+    // Switching the feature on takes a majority. An overwrite at a level below quorum must not wait for that, unless
+    // its value cannot be stored otherwise.
     const isCut =
       length > this.keyspace.pieceSizes.wholeBytes &&
-      this.mayHavePieces(row, this.source?.isReplicated !== true || length > MAX_STATE_BYTES);
+      this.mayHavePieces(row, this.source?.isEventual !== true || length > MAX_STATE_BYTES);
     if (isCut) this.setInPieces(row, value, expiresAtMs);
     else this.setWhole(row, value, expiresAtMs);
   }

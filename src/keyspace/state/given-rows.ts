@@ -35,7 +35,7 @@ import { type RowPolicies, NO_ROW_POLICIES } from './row-policies.ts';
 const LINEAR_ROWS = 8;
 
 export class GivenRows implements RowSource {
-  readonly isReplicated = true;
+  isEventual = false;
   /** Only the first `count` entries are valid. A single leftover entry stays in the array until it is overwritten. */
   private readonly names: RowName[] = [];
   private readonly states: (Uint8Array | undefined)[] = [];
@@ -66,6 +66,7 @@ export class GivenRows implements RowSource {
     this.guess = undefined;
     this.cells = undefined;
     this.hasGuessed = false;
+    this.isEventual = false;
   }
 
   give(row: RowName, state: Uint8Array | undefined): void {

@@ -13,7 +13,7 @@ import { Elements } from '../cells/elements.ts';
 import { hasElements, headFlag, rowType } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';
 import type { RowName } from '../rows/row-name.ts';
-import type { Row } from '../rows/row.ts';
+import { KEEP_DEADLINE, type Row } from '../rows/row.ts';
 import { View } from '../rows/view.ts';
 import { NO_GENERATION } from './row-upload.ts';
 
@@ -26,6 +26,9 @@ export class CellsElsewhere extends Miss {
     this.row = row;
   }
 }
+
+/** A longer string moves into pieces when its deadline is renewed. Pieces make a read about twice as dear. */
+const MAX_RENEWED_BYTES = 64 * 1024;
 
 export class GivenView extends View {
   /** The rows whose stored cells have been copied to other rows, by those cells. */
@@ -51,6 +54,21 @@ export class GivenView extends View {
     const cut = new CutValue(value, this.keyspace.pieceSizes.pieceBytes);
     this.create(row, rowType.STRING, expiresAtMs);
     row.elements = new Elements(row, cut, cut.count(), piecesMeta(value.length, cut.pieceBytes));
+  }
+
+  /**
+   * The state of a string in one record has all its bytes, so a new deadline rewrites it. A long one is therefore cut into
+   * pieces, after which a deadline changes only its head. Throws like `mayHavePieces`.
+   */
+  override setExpiry(row: Row, expiresAtMs: number): void {
+    const isStoredWhole = row.before.type === rowType.STRING && (row.before.flags & headFlag.SIBLINGS) === 0;
+    if (isStoredWhole && !row.replaced) {
+      const { wholeBytes } = this.keyspace.pieceSizes;
+      const isRenewed = row.expiresAtMs !== 0 && expiresAtMs !== 0;
+      const isLong = this.stringLength(row) > Math.min(wholeBytes, isRenewed ? MAX_RENEWED_BYTES : Infinity);
+      if (isLong && this.mayHavePieces(row)) this.setInPieces(row, this.string(row), KEEP_DEADLINE);
+    }
+    super.setExpiry(row, expiresAtMs);
   }
 
   /** A copy of a row in cells reads no element: it refers to the cells of its source until `detach` or an upload. */

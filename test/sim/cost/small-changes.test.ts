@@ -71,6 +71,22 @@ for (const nodes of [1, 3, 5]) {
       assert.ok(work.recordsRead < 12 * SIZE, `${work.recordsRead} records were read`);
     });
 
+    await t.test('a deadline changes only the head of the first large string', async () => {
+      await call('SET', 'page', 'x'.repeat(600_000));
+      assertSmall(await workOf(1, 'EXPIRE', 'page', 600));
+      assertSmall(await workOf(1, 'PERSIST', 'page'));
+      const { bytesWritten } = await workOf('x'.repeat(600_000), 'GETEX', 'page', 'EX', 700);
+      assert.ok(bytesWritten < 3_000, `${bytesWritten} bytes were written`);
+    });
+
+    await t.test('and that of a string in one record, once it has been renewed', async () => {
+      const value = 'session\0'.repeat(10_000);
+      await call('SET', 'session', value, 'EX', 600);
+      assert.equal(await call('GETEX', 'session', 'EX', 700), value);
+      assertSmall(await workOf(1, 'EXPIRE', 'session', 800));
+      assert.deepEqual([await call('GET', 'session'), await call('TTL', 'session')], [value, 800]);
+    });
+
     await t.test('an expiring field costs the same in a large hash', async () => {
       await call('HSET', 'hash', ...times(SIZE, (i) => [item(i), i]).flat());
       await call('HPEXPIRE', 'hash', 300, 'FIELDS', 1, item(7));

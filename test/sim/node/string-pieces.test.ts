@@ -54,6 +54,12 @@ scenario('an overwrite below quorum does not wait for the feature', async (seed)
   stage.isolate(0, 'both');
   assert.equal(await stage.ask(0, 'KV.WITH', 'one', 'SET', 'k', FILLER), '+OK');
   assert.equal(isInPieces(stage, 0, 'k'), false);
+  stage.network.mendAll();
+  await stage.loop.advance(NOTICED_MS);
+  assert.equal(await insist(stage, 0, 'EXPIRE', 'k', '100'), ':1');
+  await stage.loop.advance(100);
+  assert.equal(isInPieces(stage, 0, 'k'), true, 'a new deadline moves it into pieces');
+  assert.equal(await stage.ask(1, 'GET', 'k'), `$${FILLER}`);
   assert.deepEqual(stage.violations, []);
 });
 
