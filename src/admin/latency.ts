@@ -1,5 +1,6 @@
 /** LATENCY: slow events, long ticks, slow requests, and histograms of command times. */
 
+import { workOf } from '../dispatch/observe/stalls.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { Args } from '../commands/args.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
@@ -71,7 +72,7 @@ function ticks(_view: View, args: Args, { server }: ServerContext): Reply {
         ['time', tick.time],
         ['microseconds', tick.us],
         ['cause', tick.cause],
-        ['work', `${tick.kind} ${tick.name}`.trim()],
+        ['work', workOf(tick)],
         ['garbage-collection', tick.collectionUs],
         ['processor-wait', tick.processorWaitUs],
       ]),

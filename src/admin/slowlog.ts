@@ -7,11 +7,14 @@ import type { ServerCommand, ServerContext } from './server-command.ts';
 import { OK, type Reply } from '../commands/reply.ts';
 import { container, integerOf, plainRow, wrongSubcommand } from './server-row.ts';
 import type { LogEntry } from '../dispatch/observe/slowlog-ring.ts';
+import { type Stall, workOf } from '../dispatch/observe/stalls.ts';
 
 const DEFAULT_COUNT = 10;
 const FLAGS: readonly CommandFlag[] = ['admin', 'loading', 'stale'];
 
 function get(_view: View, args: Args, { server }: ServerContext): Reply {
+  if (args.count === 4 && args.upper(3) === 'STALLS')
+    return server.stalls.worst(server.env.clock.monotonicUs()).slice(0, countAt(args, 2)).map(stallReply);
   const onlyBlocking = args.count === 4 && args.upper(3) === 'BLOCKING';
   if (args.count > 3 && !onlyBlocking) throw wrongSubcommand(args);
   return server.slowlog.latest(args.count > 2 ? countAt(args, 2) : DEFAULT_COUNT, onlyBlocking).map(entryReply);
@@ -26,8 +29,15 @@ export function entryReply({ id, time, amount, words, peer, clientName }: LogEnt
   return [id, time, amount, words, peer, clientName];
 }
 
+/** It begins like any other entry. A tick has no single client. */
+function stallReply(stall: Stall): Reply {
+  const { id, time, us, subject, cause } = stall;
+  return [id, time, us, subject === undefined ? [] : [subject.command, subject.key], '', '', cause, workOf(stall)];
+}
+
 function reset(_view: View, _args: Args, { server }: ServerContext): Reply {
   server.slowlog.reset();
+  server.stalls.reset();
   return OK;
 }
 

@@ -144,6 +144,13 @@ export function keyIndexes(command: CommandRow, args: Args): readonly number[] {
   return indexes;
 }
 
+/** Like the first of `keyIndexes`. It allocates nothing if the keys have fixed places. */
+export function firstKeyIndex({ keys }: CommandRow, args: Args): number | undefined {
+  if (keys === undefined) return undefined;
+  if (isFinder(keys)) return keys.find(args)[0];
+  return keys.first < args.count ? keys.first : undefined;
+}
+
 function isFinder(keys: KeyRange | KeyFinder): keys is KeyFinder {
   return 'find' in keys;
 }

@@ -17,6 +17,7 @@ import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
 import { LongChange, LongRun, type LongWork } from '../keyspace/cells/long-change.ts';
 import { activity } from '../util/activity.ts';
+import { announce } from './observe/subjects.ts';
 import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
 import type { View } from '../keyspace/rows/view.ts';
@@ -558,6 +559,7 @@ export class Dispatcher {
   /** Throws `Miss`, `Resting`. */
   private runOnce(client: Client, command: AnyCommand, args: Args, view: View, run: Run): Done {
     activity.begin(this.server.stats.commands.of(command).cause);
+    announce(this.server.stats.commands, command, args);
     const reply = this.runHandler(run, view, command, args, client.context);
     this.commit(view, client, command);
     const parked = this.park(view, client, command, args, reply);
@@ -757,6 +759,7 @@ export class Dispatcher {
     try {
       checkArguments(args);
       // A client may begin to wait for a key, or to track it, while a later script of this EXEC pauses.
+      announce(this.server.stats.commands, command, args);
       reply = collector.run(run, view, command, args, context, 'all');
     } catch (thrown) {
       if (thrown instanceof Miss || thrown instanceof Resting) throw thrown;

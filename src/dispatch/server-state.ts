@@ -34,6 +34,7 @@ import { Collector } from './effects/collector.ts';
 import { Publisher } from './effects/publisher.ts';
 import { ServerObserver } from './observe/server-observer.ts';
 import { LongTicks } from './observe/long-ticks.ts';
+import { Stalls } from './observe/stalls.ts';
 import { RequestWaits } from './observe/request-waits.ts';
 import { SlowRequests } from './observe/slow-requests.ts';
 import { CommandLog } from './observe/slowlog-ring.ts';
@@ -65,6 +66,7 @@ export class Server extends NodeServices {
   readonly largeReplies = new CommandLog();
   readonly latency = new LatencyMonitor();
   readonly longTicks = new LongTicks();
+  readonly stalls: Stalls;
   readonly slowRequests = new SlowRequests();
   readonly waits: RequestWaits;
   readonly hotKeys: HotKeys;
@@ -72,7 +74,7 @@ export class Server extends NodeServices {
   readonly pubsub = new PubSubFeed(this.hooks);
   /** Keyspace notifications. */
   readonly notify = new NotifyFeed(this.pubsub, this.monitors);
-  readonly collector = new Collector(this.notify);
+  readonly collector = new Collector(this.notify, this.stats.commands);
   readonly publisher: Publisher = new Publisher(this);
   /** Client-side caches. */
   readonly tracking: TrackingFeed;
@@ -135,6 +137,7 @@ export class Server extends NodeServices {
     super(options.keyspace.hooks);
     const { env, values = new PassingValues() } = options;
     this.env = env;
+    this.stalls = new Stalls(env.log);
     this.waits = new RequestWaits(env.clock);
     this.keyspace = options.keyspace;
     this.config = options.config ?? Config.initial();

@@ -5,7 +5,7 @@
  */
 
 import type { Jobs } from '../util/jobs.ts';
-import { activity, type CauseKind } from '../util/activity.ts';
+import { activity, type CauseKind, type Subject } from '../util/activity.ts';
 
 export interface Clock {
   /** Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. */
@@ -59,6 +59,8 @@ export interface LongTick {
   readonly collectionUs: number;
   readonly kind: CauseKind;
   readonly name: string;
+  /** The command and key on which that cause has spent the most time at once, if it has named any. */
+  readonly subject?: Subject | undefined;
 }
 
 /** How long the event loop has had nothing to do, and has waited for a processor, since its start. */

@@ -74,7 +74,7 @@ export class TickWatch implements LoopWatch {
     }).observe({ entryTypes: ['gc'] });
   }
 
-  #reportSoon({ startMs, ms }: Span, { kind, name }: Cause, waitedMs: number): void {
+  #reportSoon({ startMs, ms }: Span, { kind, name, subject }: Cause, waitedMs: number): void {
     setTimeout(() => {
       const collectedMs = this.#collections
         .filter((each) => each.startMs >= startMs && each.startMs < startMs + ms)
@@ -82,7 +82,7 @@ export class TickWatch implements LoopWatch {
       const [us, processorWaitUs, collectionUs] = [ms, waitedMs, collectedMs].map((each) =>
         Math.round(1000 * Math.min(ms, each)),
       ) as [number, number, number];
-      const tick = { startUs: Math.round(1000 * startMs), us, processorWaitUs, collectionUs, kind, name };
+      const tick = { startUs: Math.round(1000 * startMs), us, processorWaitUs, collectionUs, kind, name, subject };
       for (const listener of this.#listeners) listener(tick);
     }, REPORT_DELAY_MS).unref();
   }

@@ -167,11 +167,15 @@ export class Node {
     await modules.begin('start');
     // A node that has given up meanwhile may not have loaded its users.
     if (server.isClosing) return;
-    this.stopWatching = env.loop?.onLongTick((tick) =>
-      server.longTicks.record(tick, Math.floor(env.clock.wallMs() / 1000)),
-    );
+    let readyUs = Infinity;
+    this.stopWatching = env.loop?.onLongTick((tick) => {
+      const logged = server.longTicks.record(tick, Math.floor(env.clock.wallMs() / 1000));
+      // The end of the start is no stall, since nobody has been served yet.
+      if (tick.startUs >= readyUs) server.stalls.record(logged);
+    });
     await this.listeners.open();
     await modules.begin('ready');
+    readyUs = env.clock.monotonicUs();
   }
 
   private async openCluster(local: Omit<Kernel, 'peers' | 'cluster'>): Promise<ClusterBase> {

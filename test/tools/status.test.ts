@@ -14,6 +14,7 @@ import {
   type NodeFacts,
   slowCommandsIn,
   slowReadersIn,
+  stallIn,
 } from '../../src/tools/status/node-facts.ts';
 import { statusText } from '../../src/tools/status/status-text.ts';
 
@@ -475,4 +476,21 @@ void test('a long pause is a problem, and a short one is not', () => {
   });
   const { problems } = found(cluster([node('a:1', pausedFor(86_400)), node('b:1', pausedFor(30)), node('c:1')]));
   assert.deepEqual(problems, ['writes wait at a:1, because of CLIENT PAUSE or a cut-over']);
+});
+
+void test('the worst stall of all nodes has a line, and is no finding', () => {
+  const stalled = (address: string, ms: number, words: string[], cause: string, work: string): NodeFacts =>
+    node(address, {}, { stall: stallIn([[0, NOW_MS / 1000 - 720, 1000 * ms, words, '', '', cause, work]], NOW_MS) });
+  const lineOf = (...nodes: NodeFacts[]): string | undefined =>
+    /^worst stall of the last hour: (.*)/m.exec(statusText(cluster(nodes), []))?.[1];
+  const job = stalled('a:1', 200, [], 'job', 'job expiry');
+  const script = stalled('b:1', 840, ['eval', 'a\nb'], 'message', 'message FORWARD');
+  assert.equal(lineOf(node('c:1')), undefined);
+  assert.equal(lineOf(job, node('c:1')), '200 ms at a:1, 12 min ago, in the background job expiry');
+  assert.equal(lineOf(job, script), String.raw`840 ms at b:1, 12 min ago, in EVAL on the key a\nb`);
+  assert.match(
+    lineOf(stalled('a:1', 200, ['', 'k'], 'processor', 'message REPLICAS')) ?? '',
+    /mostly waiting for a processor during the message REPLICAS of another node on the key k$/,
+  );
+  assert.deepEqual(found(cluster([job, script])), found(cluster([node('a:1'), node('b:1')])));
 });

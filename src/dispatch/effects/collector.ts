@@ -10,6 +10,8 @@ import { headText } from '../../keyspace/rows/seen-rows.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { AnyCommand, ClientContext } from '../client.ts';
 import type { NotifyFeed, RowsBefore } from '../pubsub/notify-feed.ts';
+import type { CommandStats } from '../observe/command-stats.ts';
+import { announce } from '../observe/subjects.ts';
 import { Run } from './run.ts';
 
 /** Whether the run has created a key that clients may be waiting to take an element from. */
@@ -27,8 +29,10 @@ export class Collector {
   /** The run whose handler was called last. */
   current = new Run();
   private readonly notify: NotifyFeed;
+  private readonly stats: CommandStats;
 
-  constructor(notify: NotifyFeed) {
+  constructor(notify: NotifyFeed, stats: CommandStats) {
+    this.stats = stats;
     this.notify = notify;
   }
 
@@ -42,6 +46,7 @@ export class Collector {
     listed: Listed,
   ): Reply | Promise<Reply> {
     this.current = run;
+    if (view.isGiven) announce(this.stats, command, args);
     // Each command of an EXEC has a run of its own.
     if (command.runs === 'queue') return callHandler(view, command, args, context);
     view.uses.beginRun(run);

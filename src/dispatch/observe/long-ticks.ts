@@ -18,10 +18,12 @@ export class LongTicks {
   /** Oldest first. */
   private kept: LoggedTick[] = [];
 
-  record(tick: LongTick, time: number): void {
+  record(tick: LongTick, time: number): LoggedTick {
     const cause = causeOf(tick);
     this.totalUs.set(cause, (this.totalUs.get(cause) ?? 0) + tick.us);
-    if (this.kept.push({ ...tick, time, cause }) > KEPT_TICKS) this.kept.shift();
+    const logged = { ...tick, time, cause };
+    if (this.kept.push(logged) > KEPT_TICKS) this.kept.shift();
+    return logged;
   }
 
   /** Newest first. */

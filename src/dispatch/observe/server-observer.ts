@@ -4,7 +4,7 @@
  */
 
 import type { Config } from '../../config/config.ts';
-import { activity } from '../../util/activity.ts';
+import { NAMED_MS } from '../../util/activity.ts';
 import { type Env, sleep } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { UseCounter } from '../eviction-control.ts';
@@ -28,13 +28,17 @@ import type { ScriptCalls } from '../effects/run.ts';
 import type { CommandObserver } from './observer.ts';
 import { ErrorReply, type Reply } from '../../commands/reply.ts';
 import type { ServerStats } from './server-stats.ts';
+import { announce, blame } from './subjects.ts';
 import { replyWireBytes, requestWireBytes } from './wire-bytes.ts';
 
 /** Words at the start of a line in an HTTP request, as the error for an unknown command quotes them. */
 const HTTP_WORDS = /^ERR unknown command '(?:post|host:)'/i;
 
 /** A command that runs for this long is named as the cause of a long tick. */
-const NAMED_US = 1_000;
+const NAMED_US = 1_000 * NAMED_MS;
+
+/** With so many arguments, a command may take long before its handler runs, or without running here at all. */
+const MANY_ARGUMENTS = 256;
 
 /** A longer wait counts as this one, so that one request does not outweigh all others. */
 const MAX_COUNTED_WAIT_US = 100_000;
@@ -79,6 +83,7 @@ export class ServerObserver implements CommandObserver {
     const { server } = this;
     client.lastCommand = command;
     client.commandsRun++;
+    if (args.count > MANY_ARGUMENTS) announce(server.stats.commands, command, args);
     if (server.pause.mode !== 'none' && mustPause(server, client, command, args)) {
       client.connection.park();
       return this.afterPause(client, command, args.copy());
@@ -115,7 +120,7 @@ export class ServerObserver implements CommandObserver {
     if (largeRequests.threshold >= 0) this.recordIfLarge(largeRequests, client, command, args, requestWireBytes(args));
     if (largeReplies.threshold >= 0) this.recordIfLarge(largeReplies, client, command, args, replyWireBytes(reply));
     this.worked(client, command, args, workUs ?? us, blockedUs);
-    if ((blockedUs ?? workUs ?? us) >= NAMED_US) activity.blame(stat.cause);
+    if ((blockedUs ?? workUs ?? us) >= NAMED_US) blame(stat.cause, command, args);
     const { queuedUs } = client.connection;
     if (queuedUs !== undefined && command.access !== 'none' && command.blocks === undefined) {
       const waitedUs = us + queuedUs;

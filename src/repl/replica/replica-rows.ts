@@ -20,6 +20,7 @@
  *   saves the in-memory counts with it, and those must not include a write that goes to the next memtable.
  */
 
+import { activity } from '../../util/activity.ts';
 import { assert } from '../../util/assert.ts';
 import { type Bytes, copyShared, latin1, writeLatin1 } from '../../util/bytes.ts';
 import { EngineError } from '../../engine/engine-error.ts';
@@ -47,7 +48,7 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 import { isIndexable, RowWriter } from '../../keyspace/rows/row-writer.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
-import { elementKey, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
+import { elementKey, keyOfHead, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
 import type { CatchUp } from './delta-log.ts';
 import { deletedRowState, NEVER_WRITTEN, newRowState, type RowState } from '../../keyspace/state/row-state.ts';
 import { packWhole } from '../../keyspace/state/row-whole.ts';
@@ -61,6 +62,9 @@ import {
 import { Row } from '../../keyspace/rows/row.ts';
 
 const FIRST_KEY_BYTES = 256;
+
+/** A smaller state is stored too quickly to cause a long tick. */
+const NAMED_BYTES = 16 * 1024;
 
 const NOTHING = new Uint8Array(0);
 
@@ -279,6 +283,7 @@ export class ReplicaRows {
   /** Packs all cells of a large collection into one value. Returns undefined if the caller must `fetch` first. */
   private packCells(): Uint8Array | undefined {
     const { before, key, keyLength } = this;
+    this.nameWork();
     const { count, meta } = readCollectionHead(
       (before.bytes as Uint8Array).subarray(before.valueStart, before.valueEnd),
     );
@@ -455,6 +460,7 @@ export class ReplicaRows {
     assert(this.lookedUp !== '', 'a row must be looked up before it is written');
     const { writer, before, key, keyLength, memory } = this;
     const { batch } = writer;
+    if (state !== undefined && state.value.length > NAMED_BYTES) this.nameWork();
     writer.clear();
     const { type, modified, expiresAtMs, lock, siblings } = state ?? NEVER_WRITTEN;
     const isLive = type !== rowType.DELETED;
@@ -488,6 +494,11 @@ export class ReplicaRows {
     this.state.wrote(key, 0, keyLength, this.exists ? before : undefined, after);
     this.applied?.(this.lookedUp);
     return sequence;
+  }
+
+  /** Names the row as the subject of a long tick, should this become one. */
+  private nameWork(): void {
+    activity.about('', keyOfHead(this.key.subarray(0, this.keyLength)));
   }
 
   private noteFlushed(by: Version): void {

@@ -19,6 +19,7 @@ import {
   numberIn,
   slowCommandsIn,
   slowReadersIn,
+  stallIn,
   untaggedIn,
 } from './node-facts.ts';
 
@@ -102,7 +103,8 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
         failure: undefined,
         slowReaders: isPiling ? slowReadersIn(await server.call('CLIENT', 'LIST'), UNREAD_BYTES) : [],
         ...slowCommandsIn(slow, parts.clock.wallMs(), SLOW),
-        // Nodes of an older release do not know it.
+        // Nodes of an older release know neither of these.
+        stall: stallIn(await server.call('SLOWLOG', 'GET', '1', 'STALLS').catch(whenRefused), parts.clock.wallMs()),
         hotKeys: hotKeysIn(await server.call('KV.HOTKEYS').catch(whenRefused)),
         untagged: hasUntagged(info) ? untaggedIn(await server.call('KV.UNTAGGED').catch(whenRefused)) : [],
       };

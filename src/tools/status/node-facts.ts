@@ -50,6 +50,18 @@ export interface SlowCommand {
   readonly client: string;
 }
 
+/** A tick of the event loop in which a node served nobody. */
+export interface Stall {
+  readonly ms: number;
+  readonly secondsAgo: number;
+  /** As in LATENCY TICKS. */
+  readonly cause: string;
+  readonly work: string;
+  /** Each is empty if it is not known. */
+  readonly command: string;
+  readonly key: string;
+}
+
 /** A key that clients of a node use much. */
 export interface HotKey {
   readonly key: string;
@@ -88,6 +100,8 @@ export interface NodeFacts {
   readonly slowSeconds: number;
   readonly hotKeys: readonly HotKey[];
   readonly untagged?: readonly UntaggedPrefix[];
+  /** The longest of the last hour. */
+  readonly stall?: Stall | undefined;
 }
 
 export interface ClusterFacts {
@@ -272,6 +286,20 @@ export function slowCommandsIn(
     ),
     slowSeconds: Math.min(seconds, Math.max(1, oldest)),
   };
+}
+
+/** The first entry in a reply to SLOWLOG GET with STALLS. */
+export function stallIn(reply: Answer, nowMs: number): Stall | undefined {
+  const [entry] = listIn(reply);
+  const [, at, us, words, , , cause, work] = listIn(entry);
+  if (work === undefined) return undefined;
+  const [command = '', key = ''] = listIn(words).map(String);
+  const secondsAgo = Math.max(0, Math.round(nowMs / 1000 - Number(at)));
+  return { ms: Math.round(Number(us) / 1000), secondsAgo, cause: String(cause), work: String(work), command, key };
+}
+
+function listIn(reply: Answer | undefined): readonly Answer[] {
+  return Array.isArray(reply) ? (reply as readonly Answer[]) : [];
 }
 
 function slowCommandIn([, at, us, said, peer, name]: readonly Answer[], nowMs: number): SlowCommand {

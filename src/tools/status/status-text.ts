@@ -22,6 +22,7 @@ import {
   plannedCopiesIn,
   isLoading,
 } from './node-facts.ts';
+import { stallLines } from './stalls.ts';
 import { survivalLines } from './survival.ts';
 
 const COLUMNS = [
@@ -44,7 +45,11 @@ const UNKNOWN = '-';
 export function statusText(facts: ClusterFacts, findings: readonly Finding[]): string {
   const rows = machinesIn(facts.nodes).map((shards) => rowOf(shards, facts.nodes));
   const lines = [headline(facts), ...survivalLines(facts), '', ...table([COLUMNS, ...rows])];
-  const others = [...linksOf(facts).map(linkLine), ...followersOf(facts.nodes).map(followerLine)];
+  const others = [
+    ...linksOf(facts).map(linkLine),
+    ...followersOf(facts.nodes).map(followerLine),
+    ...stallLines(facts.nodes),
+  ];
   if (others.length > 0) pushAll(lines, ['', ...others]);
   if (findings.length === 0) lines.push('', 'nothing is wrong');
   for (const { isProblem, what, remedy } of findings) {
