@@ -10,7 +10,7 @@ import { inspect, isDeepStrictEqual } from 'node:util';
 
 import { ListSession, type Words } from '../test/commands/list-sessions.ts';
 import { SeededRandom } from '../test/crash/seeded-random.ts';
-import { startNodes } from '../test/support/cluster-process.ts';
+import { type ClusterProcess, startNodes } from '../test/support/cluster-process.ts';
 import { commandLine } from '../test/support/command-line.ts';
 import { OVERWRITTEN_LOANS } from '../test/support/overwritten-loans.ts';
 import { RawClient } from '../test/support/raw-client.ts';
@@ -24,6 +24,9 @@ export interface ListRun {
 }
 
 const KEYS = ['a', 'b'];
+
+/** In a cluster, a node is down for so many steps, and then all are up for as many. */
+const OUTAGE_STEPS = 60;
 
 /** Redis adds the script's name to errors, so they are left out. */
 const CALLS = `local replies = {}
@@ -41,10 +44,7 @@ export async function compareLists(run: ListRun): Promise<string | undefined> {
   try {
     const subject = await startNodes({ environment: OVERWRITTEN_LOANS, nodes: run.nodes, flags });
     try {
-      const [oracle, ...clients] = await Promise.all(
-        [redis, ...subject.nodes].map(({ port }) => RawClient.connect({ port })),
-      );
-      return await firstDifference(run, oracle as RawClient, clients);
+      return await firstDifference(run, await RawClient.connect({ port: redis.port }), subject);
     } finally {
       await subject.destroy();
     }
@@ -70,18 +70,30 @@ function wrapped(random: SeededRandom, key: string, commands: Words[]): Words[] 
 }
 
 async function firstDifference(
-  { seed, steps, size }: ListRun,
+  { seed, steps, size, nodes }: ListRun,
   oracle: RawClient,
-  clients: readonly RawClient[],
+  subject: ClusterProcess,
 ): Promise<string | undefined> {
   const random = new SeededRandom(seed);
   const session = new ListSession(random, size);
+  const connect = (index: number): Promise<RawClient> => RawClient.connect({ port: subject.node(index).port });
+  const clients = await Promise.all(subject.nodes.map((_, index) => connect(index)));
+  let down: number | undefined;
   for (let step = 0; step < steps; step++) {
+    if (nodes >= 3 && step % OUTAGE_STEPS === OUTAGE_STEPS - 1) {
+      if (down === undefined) await subject.node((down = random.below(nodes))).kill();
+      else {
+        await subject.restart(down);
+        await subject.settle(nodes);
+        [clients[down], down] = [await connect(down), undefined];
+      }
+    }
     const key = random.pick(KEYS);
     const items = (await oracle.call('LRANGE', key, 0, -1)) as string[];
     const commands = wrapped(random, key, session.next(key, items));
     if (step % 10 === 9) commands.push(['LRANGE', key, '0', '-1']);
-    const [expected, got] = await Promise.all([oracle.pipeline(commands), random.pick(clients).pipeline(commands)]);
+    const client = random.pick(clients.filter((_, index) => index !== down));
+    const [expected, got] = await Promise.all([oracle.pipeline(commands), client.pipeline(commands)]);
     if (isDeepStrictEqual(got, expected)) continue;
     return `seed ${seed}, step ${step}: ${inspect({ commands, redis: expected, kvorum: got }, { depth: 4 })}`;
   }
