@@ -1,6 +1,6 @@
 /**
  * Finds the elements of a list that equal a value. A script may search one list for each of its elements. So once the
- * searches of a view have passed the list twice, it gets the hashes of the stored values, and the next ones use those.
+ * searches of a view have together passed the length of the list, the next ones use the hashes of its stored values.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -61,7 +61,7 @@ export function matchesIn(list: List, search: ListSearch): Match[] {
   if (staged.length === 0 || staged.length > list.length || dropped.length > 0) return walkFor(list, search).ascending;
   const before = searched.get(staged) ?? { passed: 0 };
   searched.set(staged, before);
-  if (before.passed > 2 * list.length) {
+  if (before.passed > list.length) {
     const near = walkFor(list, search, NEAR_ELEMENTS).ascending;
     const found = near.length === search.most ? near : (before.stored ??= new StoredHashes(list)).find(list, search);
     if (found !== undefined) return found;
