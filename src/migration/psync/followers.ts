@@ -178,6 +178,6 @@ export class Followers implements FollowerControl {
   }
 }
 
-function isKvorum({ capabilities, version, isPipelined }: Greeting): boolean {
-  return capabilities.has('kvorum') || (version === VERSION_OF_EARLIER_RELEASES && !isPipelined);
+function isKvorum({ capabilities, version, port, isPipelined }: Greeting): boolean {
+  return capabilities.has('kvorum') || (version === VERSION_OF_EARLIER_RELEASES && port !== undefined && !isPipelined);
 }
