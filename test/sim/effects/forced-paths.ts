@@ -105,9 +105,10 @@ async function leased(stage: Stage, role: 'holder' | 'replica' | 'no replica'): 
     runnersOf(stage).flatMap((runner, i) => (counterOf(runner.metrics(), 'journals') > 0 ? [i] : []));
   const outsider = [...stage.machines.keys()].find((i) => !replicas.includes(i)) as number;
   const write = ['MSET', ...tags.flatMap((tag) => [`{${tag}}opener`, '1'])];
-  for (let i = 0; i < 500 && holders().length === 0; i++) await stage.ask(replicas[0] as number, ...write);
-  // A node that is no replica learns of the lease from its answers.
-  for (let i = 0; i < 20; i++) await stage.ask(outsider, ...write);
+  for (let round = 0; round < 50 && holders().length === 0; round++) {
+    // The node that is no replica learns of the lease last, and its locks may end a young one.
+    for (let i = 0; i < 60; i++) await stage.ask(i < 40 ? (replicas[0] as number) : outsider, ...write);
+  }
   const holder = must(holders()[0], 'a lease is open');
   const replica = replicas.find((i) => i !== holder) as number;
   const home = { holder, replica, 'no replica': outsider }[role];

@@ -91,6 +91,10 @@ export class Sessions {
   private serial = 0;
   /** Each session uses only some forms, so that rare combinations of them occur. */
   private forms: readonly string[] = [];
+  /** Some sessions use only one key of each type, for the same reason. */
+  private isNarrow = false;
+  /** A command often uses the key of the one before it. */
+  private lastKey = '';
 
   constructor(random: Prng, tags: readonly string[]) {
     this.random = random;
@@ -100,7 +104,10 @@ export class Sessions {
   next(): Session {
     const { random } = this;
     const share = random.pick([0.15, 0.3, 1]);
-    this.forms = [...READS, ...WRITES, MESSAGE, MESSAGE].filter(() => random.chance(share)).concat(random.pick(WRITES));
+    this.forms = [...READS, ...WRITES, MESSAGE, MESSAGE]
+      .filter(() => random.chance(share))
+      .concat(random.pick(WRITES), 'DEL #');
+    this.isNarrow = random.chance(0.5);
     this.sender = 'worker';
     const fillers = [
       'SET s# @',
@@ -185,9 +192,13 @@ export class Sessions {
   /** `strays` is the share of keys that may have another type than the command needs. */
   private command(form: string, strays = 0.1): Command {
     const { random } = this;
-    const keys = keysOf(this.tags, this.sender === 'neighbour' ? 'neighbour' : 'own');
-    const keyOf = (_: string, type: string): string =>
-      random.pick(random.chance(strays) ? keys : keys.filter((key) => key.includes(`:${type}`)));
+    const all = keysOf(this.tags, this.sender === 'neighbour' ? 'neighbour' : 'own');
+    const keys = this.isNarrow ? all.filter((key) => key.endsWith('0')) : all;
+    const keyOf = (_: string, type: string): string => {
+      const fitting = random.chance(strays) ? keys : keys.filter((key) => key.includes(`:${type}`));
+      return (this.lastKey =
+        fitting.includes(this.lastKey) && random.chance(0.5) ? this.lastKey : random.pick(fitting));
+    };
     return form
       .replaceAll(/([a-z]?)#/g, keyOf)
       .replaceAll('@', () => String(++this.serial))
