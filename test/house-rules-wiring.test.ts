@@ -43,7 +43,9 @@ const STATE: Readonly<Record<string, readonly string[]>> = {
   ],
   'the long command that is running': [
     'keyspace/rows/keyspace.ts paused',
-    'keyspace/rows/database-view.ts long',
+    'keyspace/rows/database-view.ts holder',
+    'keyspace/rows/view.ts long',
+    'routing/long-paths.ts write',
     'dispatch/scripts/busy-script.ts',
   ],
   'what exists only while there are indexes or ordered prefixes, or while the change feed or eviction is on': [

@@ -76,7 +76,7 @@ function shutdown(_view: View, args: Args, { client, server }: ServerContext): R
     if (words.length > 1) throw syntaxError();
     throw new CommandError('ERR No shutdown in progress.');
   }
-  if (server.busy.isOn && !words.includes('NOSAVE')) throw new CommandError(server.busy.text);
+  if (server.busy.hasScript && !words.includes('NOSAVE')) throw new CommandError(server.busy.text);
   server.env.log.info('a client requested a shutdown', { event: 'node', client: client.connection.peer });
   client.connection.closeAfterReply();
   // Even with NOSAVE acknowledged writes stay: they are in the log.

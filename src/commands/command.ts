@@ -257,6 +257,11 @@ export interface CommandRow {
   readonly isLong?: (view: View, args: Args) => boolean;
   /** `run` may throw `LongChange` if there is much to change. */
   readonly spansTicks?: boolean;
+  /**
+   * It does the same with each of its keys, so it may run in parts (by-key.ts). Its reply is then the sum of theirs, their
+   * elements in one array, or the last one.
+   */
+  readonly byKey?: 'sum' | 'each' | 'last';
 }
 
 /** A row of the table with its handler; `C`: what that may use. */

@@ -1,4 +1,4 @@
-/** Builds the long arrays in the replies of queries, in slices. */
+/** Builds the long arrays in replies, in slices. */
 
 import { BulksReply } from './collections/bulks-reply.ts';
 import type { Reply } from './reply.ts';
@@ -18,6 +18,8 @@ export class ReplyRows {
   private readonly protocol: 2 | 3;
   private readonly encoder: Context['encode'];
   private readonly pacer = new Pacer();
+  /** The items so far. */
+  count = 0;
   private items: Reply[] = [];
   private encoded: BulksReply | undefined = undefined;
 
@@ -33,7 +35,14 @@ export class ReplyRows {
 
   add(item: Reply): void {
     budget.spend(ITEM_COST);
+    this.count++;
     this.items.push(item);
+  }
+
+  /** Adds the items, and rests if that is due. */
+  *addAll(items: readonly Reply[]): Sliced<void> {
+    for (const item of items) this.add(item);
+    if (this.isDue) yield* this.rest();
   }
 
   /** Throws `OutOfMemory`. */

@@ -13,15 +13,20 @@ const CHECK_SLICES = 16;
 /** Runs all slices within this tick, as EXEC and scripts must. Throws `Miss` where one would wait. */
 export function inOneGo<T>(slices: Sliced<T>): T {
   for (;;) {
-    const step = slices.next();
+    const step = nextAtOnce(slices);
     if (step.done === true) return step.value;
-    const wait = step.value;
-    if (wait === undefined) continue;
-    // `load` may never be called: if rows were given to the handler, it gets more of them instead.
-    wait.catch(() => undefined);
-    // The handler starts over: what this run has opened is closed once the data is loaded.
-    throw new Miss(() => wait.finally(() => slices.return(undefined as T)));
   }
+}
+
+/** Runs one slice. Throws `Miss` if it would wait. */
+export function nextAtOnce<T>(slices: Sliced<T>): IteratorResult<unknown, T> {
+  const step = slices.next();
+  if (step.done === true || step.value === undefined) return step;
+  const wait = step.value;
+  // `load` may never be called: if rows were given to the handler, it gets more of them instead.
+  wait.catch(() => undefined);
+  // The handler starts over: what this run has opened is closed once the data is loaded.
+  throw new Miss(() => wait.finally(() => slices.return(undefined as T)));
 }
 
 /**

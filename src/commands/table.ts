@@ -50,6 +50,7 @@ const EVERY_FIELD: Readonly<Record<keyof Command, undefined>> = {
   events: undefined,
   isLong: undefined,
   spansTicks: undefined,
+  byKey: undefined,
   run: undefined,
   runSliced: undefined,
   inScript: undefined,

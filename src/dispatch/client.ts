@@ -13,7 +13,6 @@ import type { ClientConnection } from './client-connection.ts';
 import { ClientCluster } from './cluster/client-cluster.ts';
 import type { Subscriptions } from './pubsub/pubsub-topics.ts';
 import type { Tracking } from './pubsub/tracking.ts';
-import type { NestedWork } from './nested-work.ts';
 import type { WholeAnswer } from './scripts/script-wholes.ts';
 import { Run } from './effects/run.ts';
 
@@ -94,8 +93,6 @@ export class Client {
   execBegun: BegunExec | undefined = undefined;
   /** An EXEC in which a script pauses: the runs so far, of which the last is the script's, and the client's database. */
   execRested: { readonly database: number; readonly runs: QueuedRun[] } | undefined = undefined;
-  /** What the commands inside its present script or EXEC have computed in slices, on a standalone node. */
-  nestedWork: NestedWork | undefined = undefined;
   watched: WatchedKey[] = [];
   /** The databases and keys in `watched`, once they are too many to search. */
   watchedNames: Set<string> | undefined = undefined;

@@ -15,7 +15,8 @@ import { INDEXED_DATABASE } from '../keyspace/rows/row-key.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
-import { LongChange, LongRun, type LongWork } from '../keyspace/cells/long-change.ts';
+import { NEVER_LONG } from '../keyspace/cells/long-host.ts';
+import { LongWrite } from '../keyspace/cells/long-write.ts';
 import { activity } from '../util/activity.ts';
 import { announce } from './observe/subjects.ts';
 import { budget } from '../util/budget.ts';
@@ -32,7 +33,8 @@ import { type ClusterDeps, ROUTER, type Router, type SolePath } from './cluster/
 import { errorReplyOf } from './error-reply.ts';
 import { asFault, checkArguments, checkReply, guarded, HandlerFault } from './handler-faults.ts';
 import { endExpired } from './expired-reads.ts';
-import { NestedWork } from './nested-work.ts';
+import { runManyKeys } from './many-keys.ts';
+import { splittableKeys } from '../commands/by-key.ts';
 import { standInFor } from './no-connection.ts';
 import { Resting } from './scripts/lua-host.ts';
 import { CommandError } from '../commands/errors.ts';
@@ -66,6 +68,9 @@ const SLOW_ROUNDS = 32;
 /** Commands within this many microseconds share one reading of the wall clock, which counts milliseconds. */
 const WALL_CLOCK_STEP_US = 250;
 
+/** Why a command takes the slow path. */
+type Cause = Miss | Resting | 'many-keys';
+
 const OVERLOADED_REPLY = new ErrorReply(OVERLOADED);
 
 export class Dispatcher {
@@ -80,8 +85,6 @@ export class Dispatcher {
   /** Likewise their run, so that a command allocates none. */
   private run = new Run();
   private sequence = 0;
-  /** The client whose command ran last. */
-  private running: Client | undefined = undefined;
   private readonly clusterHook: Hooked<Router>;
   /**
    * When the previous command ended, which is taken as the start of this one to save a clock reading; 0: there is
@@ -91,16 +94,8 @@ export class Dispatcher {
   private lastWallMs = 0;
   /** When `lastWallMs` was read, on the monotonic clock. */
   private wallAtUs = -Infinity;
-
-  /** A second try would probably find its sources changed again, since nothing holds them. */
-  private readonly nestedWork: LongWork = {
-    resultOf: () => undefined,
-    resultFrom: (sources, task, slices) => {
-      const client = this.running as Client;
-      client.nestedWork ??= new NestedWork({ timers: this.server.env.timers, maxTries: 1 });
-      return client.nestedWork.resultFrom(sources, task, slices);
-    },
-  };
+  /** Likewise their long changes. A command that has to run again takes this with it. */
+  private long: LongWrite;
 
   constructor(server: Server, rows: readonly AnyCommand[]) {
     this.clusterHook = server.hooks.use(ROUTER);
@@ -110,6 +105,7 @@ export class Dispatcher {
     // As on a full disk, the other replicas are a majority without a node that is late for its log.
     this.pace = new WritePace(this.store, server.env.timers, () => server.cluster?.isLogStuck === true);
     this.view = server.keyspace.newView();
+    this.long = this.newLongWrite();
     server.busy.view = this.view;
     const runQueued = (view: View, run: QueuedRun, context: ClientContext): void => this.runQueued(view, run, context);
     this.table = new CommandTable([...rows, ...transactionCommands(server, runQueued)]);
@@ -130,6 +126,10 @@ export class Dispatcher {
       errorReplyOf: (thrown) => errorReplyOf(thrown, this.server.env.log),
       whenDurable: (sequence) => whenDurable(this.store, sequence),
     });
+  }
+
+  private newLongWrite(): LongWrite {
+    return new LongWrite({ keyspace: this.keyspace, rest: () => this.pace.rest() });
   }
 
   private get cluster(): Router | undefined {
@@ -341,8 +341,8 @@ export class Dispatcher {
     const { server, view, run } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
     this.begin(run, view, command, client, this.wallMs(startUs));
-    view.maySpanTicks = view.mayStream = false;
-    view.longWork = undefined;
+    view.mayStream = false;
+    view.long = NEVER_LONG;
     let reply: Reply;
     let written = 0;
     try {
@@ -369,6 +369,8 @@ export class Dispatcher {
   private runNow(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> {
     const { server, view, run } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
+    if (command.byKey !== undefined && this.keyspace.areManyKeys(splittableKeys(command, args)))
+      return this.runAgain(client, command, args.copy(), 'many-keys', startUs);
     this.begin(run, view, command, client, this.wallMs(startUs));
     let reply: Reply | Promise<Reply>;
     try {
@@ -380,7 +382,7 @@ export class Dispatcher {
       if (parked !== undefined) return parked;
     } catch (thrown) {
       view.closeStreams();
-      if (thrown instanceof Miss || thrown instanceof Resting || thrown instanceof LongChange) {
+      if (thrown instanceof Miss || thrown instanceof Resting) {
         return this.runAgain(client, command, args.copy(), thrown, startUs);
       }
       reply = this.runFailed(client, command, args, run, thrown);
@@ -391,12 +393,11 @@ export class Dispatcher {
   }
 
   /** Starts a run, which drops whatever an earlier one has staged and collected. */
-  private begin(run: Run, view: View, command: AnyCommand, client: Client, wallMs: number): void {
+  private begin(run: Run, view: View, command: AnyCommand, client: Client, wallMs: number, long = this.long): void {
     run.clear();
     // A script reads rows one after another, perhaps over several ticks.
     view.waitsForHeld = command.access !== 'read' || command.meetsOtherRows !== undefined;
-    view.maySpanTicks = command.spansTicks === true;
-    view.longWork = command.runs === undefined ? undefined : this.nestedWork;
+    view.long = view.holder = long;
     view.begin(client.database, wallMs);
     // EXEC and scripts use the replies of their commands, or may drop them.
     view.mayStream = command.runs === undefined && client.connection.takesStreams === true;
@@ -466,15 +467,17 @@ export class Dispatcher {
     client: Client,
     command: AnyCommand,
     args: Args,
-    cause: Miss | Resting | LongChange,
+    cause: Cause,
     startUs: number,
   ): Promise<Reply> {
     let settled: Reply;
     let sequence = 0;
     const { clock } = this.server.env;
     let blockedUs = clock.monotonicUs() - startUs;
+    const { long } = this;
+    this.long = this.newLongWrite();
     try {
-      const reply = await this.untilDone(client, command, args, cause, startUs);
+      const reply = await this.untilDone(client, command, args, cause, { startUs, long }).finally(() => long.end());
       if (reply.parked !== undefined) return await reply.parked;
       blockedUs = Math.max(blockedUs, clock.monotonicUs() - (reply.sinceUs ?? startUs));
       sequence = reply.sequence;
@@ -482,7 +485,6 @@ export class Dispatcher {
     } catch (thrown) {
       settled = this.failed(client, command, thrown);
     }
-    client.nestedWork = undefined;
     await this.server.waits.during('disk', client.id, whenDurable(this.store, sequence));
     this.server.observer.after(client, command, args, startUs, settled, undefined, blockedUs);
     return settled;
@@ -492,64 +494,66 @@ export class Dispatcher {
     client: Client,
     command: AnyCommand,
     args: Args,
-    cause: Miss | Resting | LongChange,
-    startUs: number,
+    cause: Cause,
+    { startUs, long }: { readonly startUs: number; readonly long: LongWrite },
   ): Promise<Done> {
     if (cause instanceof Resting) return await this.untilScriptEnds(client, command, args, cause, startUs);
+    if (cause === 'many-keys') return await this.runByKey(client, command, args, long);
     const { busy, env } = this.server;
-    // Loads what it missed, and the heads of all its keys. A long change needs only the copy of the arguments.
     let isInTheWay = cause instanceof ScriptInTheWay;
-    if (cause instanceof Miss && !isInTheWay)
-      await this.awaitMiss(client, cause, this.prefetch(client, command, args, cause));
-    // A long change holds rows of its view, so it gets a new view.
-    let isLong = cause instanceof LongChange;
-    let long: LongRun | undefined;
+    if (!isInTheWay) await this.awaitMiss(client, cause, this.prefetch(client, command, args, cause));
     let slow: View | undefined;
     try {
       for (let round = 0; round < MAX_ROUNDS; round++) {
-        // A script that waited for held rows would wait for ever: a long change does not begin beside one.
-        const waits = isInTheWay || (isLong && long === undefined);
-        if (waits) while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
-        const refused = long === undefined ? this.refusals.ofBusyScript(command) : undefined;
+        if (isInTheWay) while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+        // A long change that was there before the script is not thrown away for it.
+        const refused = long.isHolding && command.runs === undefined ? undefined : this.refusals.ofBusyScript(command);
         if (refused !== undefined) return { reply: refuseQueued(client, command, refused), sequence: 0 };
-        const view = isLong ? this.keyspace.newView() : this.view;
-        view.long = long;
+        const { view, run } = this;
         if (round >= SLOW_ROUNDS && !busy.isOn) busy.slowView = slow = view;
-        const { run } = this;
-        this.begin(run, view, command, client, env.clock.wallMs());
-        let load: Promise<void> | undefined;
+        this.begin(run, view, command, client, env.clock.wallMs(), long);
+        let load: Promise<void>;
         try {
           const sinceUs = env.clock.monotonicUs();
           return { ...this.runOnce(client, command, args, view, run), sinceUs };
         } catch (thrown) {
           view.closeStreams();
           if (thrown instanceof Resting) return await this.untilScriptEnds(client, command, args, thrown, startUs);
-          if (thrown instanceof LongChange) {
-            if (!isLong) {
-              isLong = true;
-              continue;
-            }
-            long?.end();
-            long = busy.isOn ? undefined : new LongRun(this.keyspace, view, thrown);
-            load = long
-              ?.run(this.pace)
-              .catch((error: unknown) => Promise.reject(asFault(error, command.name, env.log)));
-          } else if (thrown instanceof Miss) {
-            isInTheWay = thrown instanceof ScriptInTheWay;
-            if (isInTheWay) {
-              long?.end();
-              long = undefined;
-            }
-            load = this.awaitMiss(client, thrown, thrown.load());
-          } else return { reply: this.runFailed(client, command, args, run, thrown), sequence: 0 };
+          if (!(thrown instanceof Miss))
+            return { reply: this.runFailed(client, command, args, run, thrown), sequence: 0 };
+          isInTheWay = thrown instanceof ScriptInTheWay;
+          // The script may be waiting for these rows.
+          if (isInTheWay) long.release();
+          load = this.awaitMiss(client, thrown, thrown.load());
         }
         await load;
       }
     } finally {
-      long?.end();
       if (busy.slowView === slow) busy.slowView = undefined;
     }
     throw new Error(`${command.name} did not complete after ${MAX_ROUNDS} restarts`);
+  }
+
+  private async runByKey(client: Client, command: AnyCommand, args: Args, long: LongWrite): Promise<Done> {
+    const { busy, env } = this.server;
+    while (busy.isOn && !busy.isTold(env.clock.monotonicUs())) await busy.whenWoken();
+    if (busy.isOn) return { reply: new ErrorReply(busy.text), sequence: 0 };
+    const view = this.keyspace.newView();
+    this.begin(new Run(), view, command, client, env.clock.wallMs(), long);
+    view.mayStream = false;
+    return await runManyKeys(this.server, {
+      command,
+      args,
+      view,
+      runPart: (run, part) => this.runHandler(run, view, command, part, client.context) as Reply,
+      finish: (run) => {
+        const sinceUs = env.clock.monotonicUs();
+        activity.begin(this.server.stats.commands.of(command).cause);
+        this.commit(view, client, command);
+        this.publish(client, command, args, run);
+        return { reply: run.reply, sequence: this.sequence, sinceUs };
+      },
+    });
   }
 
   private awaitMiss({ id }: Client, miss: Miss, loaded: Promise<void>): Promise<void> {
@@ -565,9 +569,7 @@ export class Dispatcher {
     const parked = this.park(view, client, command, args, reply);
     this.publish(client, command, args, run);
     if (parked !== undefined) return { reply: null, sequence: 0, parked };
-    // The reply of a long change is in memory of its own, and may be long.
-    const isOwned = reply instanceof Promise || view.long !== undefined;
-    return { reply: isOwned ? reply : ownBytes(reply), sequence: this.sequence };
+    return { reply: reply instanceof Promise ? reply : ownBytes(reply), sequence: this.sequence };
   }
 
   /**
@@ -644,7 +646,6 @@ export class Dispatcher {
   ): Reply | Promise<Reply> {
     const { collector, tracking, blocked } = this.server;
     const { client } = context;
-    this.running = client;
     if (command.blocks !== undefined && hasLeft(client, command, args)) return NULL_ARRAY;
     view.expiryMs = this.server.following.expiryMs(client, command, view.nowMs);
     budget.begin();
@@ -669,7 +670,7 @@ export class Dispatcher {
   private async prefetch(client: Client, command: AnyCommand, args: Args, miss: Miss): Promise<void> {
     const keys = queuedKeys(client, command, args);
     // The head of a single key has been read, or is what was missed.
-    if (keys.length <= 1) await miss.load();
+    if (keys.length <= 1 || miss.awaits === 'work') await miss.load();
     else await Promise.all([miss.load(), ...keys.map((key) => this.keyspace.prefetch(client.database, key))]);
   }
 

@@ -49,7 +49,7 @@ import { encodeForward, outcomeOnRow } from './codecs/forward-codec.ts';
 import { PendingReply, whenSettled } from '../dispatch/pending-reply.ts';
 import { ErrorReply, ownBytes, SimpleString } from '../commands/reply.ts';
 import { asksForParts } from './large-values.ts';
-import type { TransferDeps } from './value-transfers.ts';
+import type { TransferDeps } from './write-in-parts.ts';
 import { discardStreams } from '../commands/streamed-bulk.ts';
 import { readInSlices } from './long-read.ts';
 import { findOwnOutcome } from './own-outcome.ts';
@@ -606,7 +606,12 @@ export class ClientCommand
       this.read();
       return;
     }
-    const isRead = this.command.access === 'read';
+    const { deps, isRead } = this;
+    if (reason === 'no-quorum' && !isRead && deps.transfers.running.hasDelayed(this.rows, this.deadlineMs)) {
+      this.deadlineMs = deps.deadlineMs();
+      this.change();
+      return;
+    }
     this.finish(failedRun(isRead ? readFailureText(reason) : failureText(reason)));
   }
 

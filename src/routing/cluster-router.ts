@@ -116,7 +116,10 @@ export class ClusterRouter implements Router {
   /** Requires: `this.planned` holds the result of `planOf` for the command. */
   private joinsLine(client: Client, command: AnyCommand, args: Args): boolean {
     const { kind } = this.planned;
-    return (kind === plan.READ || kind === plan.ROWS) && joinsLine(command) && !this.isSplit(client, command, args);
+    if ((kind !== plan.READ && kind !== plan.ROWS) || !joinsLine(command)) return false;
+    const { keyspace } = this.server;
+    if (keyspace.areManyKeys(args.count) && keyspace.areManyKeys(keyIndexes(command, args).length)) return false;
+    return !this.isSplit(client, command, args);
   }
 
   carryOut(

@@ -53,7 +53,7 @@ import { NodeRouteView } from './route-view.ts';
 import { NO_MARKS } from './transaction-runner.ts';
 import type { RemoteStreams } from './remote-streams.ts';
 import { waitForCopies } from './written-copies.ts';
-import type { TransferDeps } from './value-transfers.ts';
+import type { TransferDeps } from './write-in-parts.ts';
 import { RowAffinity } from '../repl/transactions/row-affinity.ts';
 import type { Topology } from '../cluster/topology.ts';
 import type { Peers } from '../cluster/peers.ts';
@@ -161,6 +161,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       affinity,
       routeView,
       batches: options.batches,
+      running: options.transfers.running,
     });
     this.transactions = transactions;
     const quorums = new SlotQuorums({ timers: server.env.timers, view, coordinator, peers, locks: transactions });

@@ -38,6 +38,7 @@ import { RemoteCollections, type RemoteDeps } from '../repl/transactions/remote-
 import type { BatchProposer } from '../repl/batch/batch-proposer.ts';
 import { HeldKeys } from '../repl/reads/held-keys.ts';
 import { LockedValues } from '../repl/reads/locked-values.ts';
+import type { RunningWrites } from './running-writes.ts';
 import { MetLocks } from './met-locks.ts';
 
 /**
@@ -57,6 +58,7 @@ export interface ClusterTransactionsOptions {
   readonly affinity: RowAffinity;
   readonly routeView: RouteView;
   readonly batches: BatchProposer | undefined;
+  readonly running: Pick<RunningWrites, 'isRunning'>;
 }
 
 export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, ListedLocks {
@@ -73,6 +75,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
   private readonly forwarder: Forwarder;
   private readonly view: ClusterView;
   private readonly batches: BatchProposer | undefined;
+  private readonly running: ClusterTransactionsOptions['running'];
 
   constructor(options: ClusterTransactionsOptions) {
     this.env = options.env;
@@ -80,6 +83,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.forwarder = options.forwarder;
     this.view = options.view;
     this.batches = options.batches;
+    this.running = options.running;
     this.peers = options.peers;
     this.affinity = options.affinity;
     this.routeView = options.routeView;
@@ -177,6 +181,10 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   isGone(lock: RowLock): boolean {
     return this.holders.isGone(lock);
+  }
+
+  isRunning({ id }: RowLock): boolean {
+    return this.running.isRunning(id);
   }
 
   acknowledged(lock: RowLock): Promise<unknown> | undefined {

@@ -33,7 +33,7 @@ export class ExecRun implements RowTask, ForwardTask {
   private readonly marks: readonly RowMark[];
   /** The key's state, if the last attempt found the key locked by a transaction. */
   private locked: Uint8Array | undefined = undefined;
-  private readonly deadlineMs: number;
+  private deadlineMs: number;
   private readonly ended: (ran: Ran) => void;
   private ran: Ran = [];
   private modified: Version = ZERO_VERSION;
@@ -129,7 +129,11 @@ export class ExecRun implements RowTask, ForwardTask {
   }
 
   failed(reason: Failure): void {
-    this.ended(failedRun(failureText(reason)));
+    const { deps } = this;
+    if (reason === 'no-quorum' && deps.transfers.running.hasDelayed([this.row], this.deadlineMs)) {
+      this.deadlineMs = deps.deadlineMs();
+      this.start();
+    } else this.ended(failedRun(failureText(reason)));
   }
 
   private succeed(version: Version, ran: Ran): void {

@@ -9,8 +9,10 @@ import type { CommandRow } from '../commands/command.ts';
 import { ELEMENT_TOO_LARGE, IN_PARTS, TOO_LARGE } from '../commands/errors-cluster.ts';
 import { ErrorReply, type Reply } from '../commands/reply.ts';
 import { CellElements } from '../keyspace/cells/element-cells.ts';
+import { REWRITTEN_SHARE } from '../keyspace/cells/long-change.ts';
 import { PackedElements } from '../keyspace/cells/element-pack.ts';
 import type { Features } from '../keyspace/rows/features.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { rowType } from '../keyspace/rows/head.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { GivenRows } from '../keyspace/state/given-rows.ts';
@@ -26,7 +28,7 @@ import { isDelta, MAX_STATE_BYTES } from '../keyspace/state/row-state.ts';
 const VALUE_FACTOR = 4;
 
 /**
- * A change to an existing large value is uploaded in parts if it is more than this many times `cluster-copy-threshold`.
+ * A change to a small share of a large value is uploaded in parts if it is more than this many times `cluster-copy-threshold`.
  * This is higher than `VALUE_FACTOR`, because the upload rewrites the unchanged elements too.
  */
 const CHANGE_FACTOR = 32;
@@ -39,6 +41,12 @@ const MOST_BYTES = MAX_STATE_BYTES - 64 * 1024;
  */
 const SMALL_BYTES = 1024;
 
+/** A handler decides by its elements whether it is long, and stages up to this many cells for each. */
+const STAGED_FACTOR = 3;
+
+/** Another node would take too long even to decode a request with this many times `Keyspace.mostAtOnce` arguments. */
+const WORDS_FACTOR = 10;
+
 const NO_ROWS: readonly Row[] = [];
 
 interface Call {
@@ -50,8 +58,8 @@ interface Call {
 interface Sized {
   readonly row: Row;
   readonly bytes: number;
-  /** Whether the new state is a delta against the row's stored elements, rather than a whole new value. */
-  readonly isChange: boolean;
+  /** Whether the new state is a delta, and an upload would have to rewrite far more. */
+  readonly isSmallShare: boolean;
 }
 
 /**
@@ -63,14 +71,16 @@ export function asksForParts(reply: Reply | undefined): boolean {
 }
 
 export class LargeValues {
+  private readonly keyspace: Pick<Keyspace, 'features' | 'mostAtOnce'>;
   private readonly features: Features;
   private readonly threshold: () => number;
   /** Why the cluster could not switch on the feature `string-pieces`, which uploads need, when a write last asked. */
   private whyOff: string | undefined = undefined;
 
   /** `threshold` returns the value of `cluster-copy-threshold`. */
-  constructor(features: Features, threshold: () => number) {
-    this.features = features;
+  constructor(keyspace: LargeValues['keyspace'], threshold: () => number) {
+    this.keyspace = keyspace;
+    this.features = keyspace.features;
     this.threshold = threshold;
   }
 
@@ -85,12 +95,15 @@ export class LargeValues {
    */
   isLargeRequest(calls: readonly Call[]): boolean {
     let total = 0;
+    let words = 0;
     for (const { command, args } of calls) {
+      words += args.count;
       const bytes = args.byteLength;
       if (command.access === 'overwrite' && this.exceeds(bytes, VALUE_FACTOR) && this.isOn) return true;
       total += bytes;
     }
-    return total > MOST_BYTES || (this.exceeds(total, CHANGE_FACTOR) && this.isOn);
+    if (total > MOST_BYTES) return true;
+    return (this.exceeds(total, CHANGE_FACTOR) || words > WORDS_FACTOR * this.keyspace.mostAtOnce) && this.isOn;
   }
 
   /**
@@ -110,8 +123,13 @@ export class LargeValues {
    */
   toUpload(view: GivenView, given: GivenRows, avoids = false): readonly Row[] | ErrorReply {
     let total = 0;
-    for (let i = 0; i < view.rowCount; i++) total += bytesOf(view, given, view.rows[i] as Row);
-    if (total <= MOST_BYTES && (avoids || !this.exceeds(total, VALUE_FACTOR) || !this.isOn)) return NO_ROWS;
+    let hasLong = false;
+    for (let i = 0; i < view.rowCount; i++) {
+      total += bytesOf(view, given, view.rows[i] as Row);
+      hasLong ||= isLong(view, view.rows[i] as Row);
+    }
+    hasLong &&= !avoids && this.features.refusal('string-pieces') === undefined;
+    if (!hasLong && total <= MOST_BYTES && (avoids || !this.exceeds(total, VALUE_FACTOR) || !this.isOn)) return NO_ROWS;
     if (!this.isOn) {
       // An upload needs a transaction, which the caller wants to avoid. So if the write may still fit into one message,
       // do not wait for the cluster to switch uploads on.
@@ -124,10 +142,15 @@ export class LargeValues {
     const sized = view
       .staged()
       .filter(({ elements, replaced }) => elements !== undefined && replaced)
-      .map((row): Sized => ({ row, bytes: bytesOf(view, given, row), isChange: isChange(view, row) }));
+      .map((row): Sized => {
+        const bytes = bytesOf(view, given, row);
+        return { row, bytes, isSmallShare: isChange(view, row) && bytes * REWRITTEN_SHARE < storedBytes(given, row) };
+      });
     const rows: Row[] = [];
     for (const each of sized.sort((a, b) => b.bytes - a.bytes)) {
-      if (total <= MOST_BYTES && !this.exceeds(each.bytes, each.isChange ? CHANGE_FACTOR : VALUE_FACTOR)) continue;
+      const isLarge =
+        isLong(view, each.row) || this.exceeds(each.bytes, each.isSmallShare ? CHANGE_FACTOR : VALUE_FACTOR);
+      if (total <= MOST_BYTES && !isLarge) continue;
       if (each.bytes > MOST_BYTES && hasHugeElement(each.row)) return new ErrorReply(ELEMENT_TOO_LARGE);
       rows.push(each.row);
       total -= each.bytes;
@@ -148,6 +171,16 @@ export class LargeValues {
   }
 }
 
+/** Whether the replicas cannot store the row's new value in one tick, however few bytes it has. */
+function isLong(view: GivenView, row: Row): boolean {
+  const { elements } = row;
+  if (elements === undefined || !row.replaced || row.link !== undefined) return false;
+  if (view.cellsAheadOf(row) !== undefined) return true;
+  const { staged, count } = elements;
+  if (view.sourceOf(row) !== undefined && count > view.keyspace.mostAtOnce && !row.isInPieces) return true;
+  return staged.length > STAGED_FACTOR * view.mostInPlace(count);
+}
+
 function isChange(view: GivenView, row: Row): boolean {
   return row.elements?.base instanceof CellElements && view.sourceOf(row) === undefined;
 }
@@ -155,14 +188,18 @@ function isChange(view: GivenView, row: Row): boolean {
 /** Returns an upper bound of the bytes that the value in the row's new state takes, without building that state. */
 function bytesOf(view: GivenView, given: GivenRows, row: Row): number {
   const { elements, before } = row;
-  if (!row.replaced) return 0;
+  if (!row.replaced || view.cellsAheadOf(row) !== undefined) return 0;
   if (elements === undefined) return row.value?.length ?? 0;
   const changed = changeBytes(elements);
   const source = view.sourceOf(row);
-  if (source !== undefined)
-    return changed + wholeLength(given.stateOf(latin1(source.head, 0, source.headLength)) as Uint8Array);
+  if (source !== undefined) return changed + storedBytes(given, source);
   const isPacked = elements.base instanceof PackedElements && elements.base !== PackedElements.NONE;
   return isPacked ? changed + before.valueEnd - before.valueStart : changed;
+}
+
+function storedBytes(given: GivenRows, { head, headLength }: Row): number {
+  const state = given.stateOf(latin1(head, 0, headLength));
+  return state === undefined ? 0 : wholeLength(state);
 }
 
 function hasHugeElement({ elements }: Row): boolean {

@@ -17,8 +17,9 @@ import type { RunDeps } from './client-command.ts';
 import { fitsInAnswer, type MarkedRows, type TransactionReply } from './codecs/transaction-codec.ts';
 import type { RowCommand } from './row-handler.ts';
 import type { ServedTransaction } from './served-transaction.ts';
-import { ValueTransfers } from './value-transfers.ts';
+import { WriteInParts } from './write-in-parts.ts';
 import type { GivenCells } from '../keyspace/rows/row-source.ts';
+import { KeyParts } from './key-parts.ts';
 import { likelyKeys } from '../dispatch/scripts/script-wholes.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
@@ -61,7 +62,8 @@ export class LocalTransaction {
   deadlineMs: number;
   private readonly options: LocalTransactionOptions;
   private readonly versions = new Map<RowName, Version>();
-  private readonly transfers: ValueTransfers | undefined;
+  private readonly transfers: WriteInParts | undefined;
+  private readonly byKey: KeyParts | undefined;
   private readonly seemsToRead: boolean;
   private hasWritten = false;
   /** The runs that have come to further keys after a query on a whole database. */
@@ -71,7 +73,12 @@ export class LocalTransaction {
     this.options = options;
     this.deadlineMs = options.deadlineMs;
     this.seemsToRead = options.calls.every((call) => options.deps.seemsToRead(call));
-    this.transfers = options.isInParts ? new ValueTransfers(options.deps.transfers, this.versions) : undefined;
+    this.transfers = options.isInParts ? new WriteInParts(options.deps.transfers, this.versions) : undefined;
+    this.byKey = this.transfers && KeyParts.of(options.deps.handler, options.client, options.calls, this.transfers);
+  }
+
+  get maxRows(): number {
+    return this.byKey?.maxRows ?? MAX_ROWS;
   }
 
   /** Returns the last runs of the commands, and the written keys with their versions. */
@@ -89,6 +96,7 @@ export class LocalTransaction {
     try {
       return (outcome = await this.settle(rows));
     } finally {
+      this.transfers?.end(outcome !== 'committed');
       if (outcome !== 'committed') this.dropLast();
     }
   }
@@ -112,11 +120,15 @@ export class LocalTransaction {
     const { seemsToRead, deadlineMs } = this;
     return deps.transactions.protocol.run({
       rows,
-      locked: (row, version) => this.versions.set(row, version),
+      locked: (row, version) => {
+        this.transfers?.locked(row);
+        this.versions.set(row, version);
+      },
       deadlineMs,
       lacked,
       isLeased,
       inParts: this.transfers,
+      maxRows: this.maxRows,
       mayEndAsRead: seemsToRead
         ? () => told?.isTracked !== true || !hasAnnouncements(this.last.ran, told.isCompact)
         : undefined,
@@ -137,8 +149,9 @@ export class LocalTransaction {
     if (told?.mayRun() === false) return NOTHING.changed;
     const { transfers } = this;
     const fetch = transfers && ((row: RowName) => transfers.fetch(row));
-    const longWork = transfers?.longWork;
-    const made = handler.runRows(calls, client, states, ZERO_VERSION, { guess, cells, fetch, longWork, isOptional });
+    const mayReadAtOnce = told === undefined && this.seemsToRead;
+    const options = { guess, cells, fetch, long: transfers?.long, mayReadAtOnce, isOptional };
+    const made = this.byKey?.resultOn(states) ?? handler.runRows(calls, client, states, ZERO_VERSION, options);
     // The writes of such a run only show the next transactions of its batch which elements they will need.
     if (cells?.isIncomplete === true) return 'writes' in made ? made.writes : made;
     const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;

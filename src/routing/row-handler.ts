@@ -13,7 +13,7 @@ import { DamagedError } from '../util/byte-cursor.ts';
 import { EngineError, isCorruption } from '../engine/engine-error.ts';
 import { type Env, sleep } from '../env/env.ts';
 import { recurringText } from '../util/recurring-text.ts';
-import { tombstoneOf, GivenRows, markOfState, stateAfter } from '../keyspace/state/given-rows.ts';
+import { tombstoneOf, GivenRows, markOfState, modifiedOf, stateAfter } from '../keyspace/state/given-rows.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { budget } from '../util/budget.ts';
 import { Miss } from '../keyspace/rows/miss.ts';
@@ -27,11 +27,14 @@ import type { Lacking } from '../repl/transactions/transaction-run.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { type GivenCells, WholeDatabase } from '../keyspace/rows/row-source.ts';
 import { CellsElsewhere, GivenView } from '../keyspace/state/given-view.ts';
-import { scanToUpload, stateToUpload, type Upload } from '../keyspace/state/row-upload.ts';
+import { scanAll } from '../keyspace/cells/element-scan.ts';
+import { LeavesPath } from '../keyspace/cells/long-host.ts';
+import type { LongWrite } from '../keyspace/cells/long-write.ts';
+import { stateToUpload, type Upload } from '../keyspace/state/row-upload.ts';
 import type { Elements } from '../keyspace/cells/elements.ts';
 import { isRowChanged, type Row, type RowMark } from '../keyspace/rows/row.ts';
 import type { Args } from '../commands/args.ts';
-import { AskingForParts, type LockedWork } from './long-work.ts';
+import { LongPaths } from './long-paths.ts';
 import { traceable } from '../repl/lineage/traceable.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { Following } from '../dispatch/following.ts';
@@ -45,7 +48,7 @@ import { expiredNote, type NotifyFeed } from '../dispatch/pubsub/notify-feed.ts'
 import { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
 import { hasStreams, StreamedBulk } from '../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
-import { NO_UPLOADS } from './value-transfers.ts';
+import { NO_UPLOADS } from './write-in-parts.ts';
 import { type RowPolicies, NO_ROW_POLICIES } from '../keyspace/state/row-policies.ts';
 import { isPlainKey } from './plain-keys.ts';
 import { WatchedStreams } from './watched-streams.ts';
@@ -90,7 +93,9 @@ export interface RowsOptions {
    */
   readonly fetch?: ((row: RowName) => Promise<void>) | undefined;
   /** It is set together with `fetch`. */
-  readonly longWork?: LockedWork | undefined;
+  readonly long?: LongWrite | undefined;
+  /** See `LongPaths`. */
+  readonly mayReadAtOnce?: boolean;
   /** If set, the commands end with the error IN_PARTS unless each has run just as it would alone. */
   readonly isOptional?: boolean;
   /** The client of each command, if they are not all of one. */
@@ -104,6 +109,9 @@ export interface RowsOptions {
  * to need that.
  */
 export const MIN_LARGE_BYTES = 8192;
+
+const NO_OPTIONS: RowsOptions = {};
+const TOO_LONG_FOR_PATH = new ErrorReply(IN_PARTS);
 
 function hasLarge(states: States): boolean {
   for (const state of states.values()) {
@@ -153,14 +161,14 @@ export class RowHandler {
   /** Set if the last command queried a whole database, as KEYS in a script does. This node cannot answer that alone. */
   wanted: WholeWanted | undefined = undefined;
   private readonly policies: RowPolicies;
-  private readonly asksForParts: AskingForParts;
+  private readonly longPaths: LongPaths;
   /**
    * Whether the last command threw an exception, in which case its changes are discarded. It stays false for a script
    * that writes and then returns an error.
    */
   private threw = false;
   /**
-   * Set after an unexpected exception in a handler (handler-faults.ts). The changes of all commands since `begin` are
+   * Set after an unexpected exception in a handler (handler-faults.ts), or if a command is too long for its path. The changes of all commands since `begin` are
    * then discarded, and this error is the reply.
    */
   private fault: ErrorReply | undefined = undefined;
@@ -180,8 +188,8 @@ export class RowHandler {
     this.policies = policies;
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
-    this.large = new LargeValues(keyspace.features, copyThreshold);
-    this.asksForParts = new AskingForParts(keyspace.features);
+    this.large = new LargeValues(keyspace, copyThreshold);
+    this.longPaths = new LongPaths(keyspace, this.given);
     this.watchedStreams = watchedStreams;
     this.server = server;
   }
@@ -214,7 +222,7 @@ export class RowHandler {
   begin(database: number, mayStream = false): void {
     this.given.clear();
     this.wanted = undefined;
-    this.asksForParts.hasAsked = false;
+    this.view.long = this.longPaths.write = undefined;
     this.fault = undefined;
     this.replyBytes = this.workUs = 0;
     budget.begin();
@@ -286,6 +294,7 @@ export class RowHandler {
     } catch (thrown) {
       this.threw = true;
       this.view.closeStreams();
+      if (thrown instanceof LeavesPath) return (this.fault = TOO_LONG_FOR_PATH);
       if (this.isVoid(thrown)) return null;
       if (thrown instanceof WholeDatabase) return new ErrorReply(NOT_WHOLE);
       if (thrown instanceof WholeWanted) {
@@ -347,7 +356,8 @@ export class RowHandler {
     this.given.cells = call.cells;
     this.given.isEventual = isEventual;
     this.given.give(row, state);
-    this.allowLongWork(call);
+    // The caller of a plain read has asked `isLong`.
+    if (ballot !== undefined) this.watchLength();
     const ran = this.run(call, client);
     // The reply of a proposal may be kept or sent to another node, which a stream cannot be.
     const error = this.obstacle() ?? (ballot !== undefined && ran.reply instanceof StreamedBulk ? IN_PARTS : undefined);
@@ -359,23 +369,20 @@ export class RowHandler {
   /** Returns the error that drops commands on one key, if there is one. */
   private obstacle(): ErrorReply | string | undefined {
     if (this.fault !== undefined) return this.fault;
-    if (this.needsParts) return IN_PARTS;
     return this.wanted !== undefined || this.given.missed !== undefined ? OTHER_ROWS : undefined;
   }
 
-  private allowLongWork({ command }: RowCommand, longWork?: LockedWork): void {
-    if (command.spansTicks === true) this.view.longWork = longWork ?? this.asksForParts;
-    else this.allowNestedWork(longWork);
-  }
-
-  /** Lets the commands of a script or an EXEC ask for time (long-work.ts). The caller must then check `needsParts`. */
-  allowNestedWork(longWork?: LockedWork): void {
-    this.view.longWork = (longWork ?? this.asksForParts).inside;
+  /** Keeps a long command from running in one tick (long-paths.ts). The caller must then check `needsParts`. */
+  watchLength({ long, mayReadAtOnce = false }: RowsOptions = NO_OPTIONS): void {
+    const { longPaths } = this;
+    longPaths.write = long;
+    longPaths.mayReadAtOnce = mayReadAtOnce;
+    this.view.long = longPaths;
   }
 
   /** Whether all commands since `begin` must be discarded, and run as a transaction in parts. */
   get needsParts(): boolean {
-    return this.asksForParts.hasAsked;
+    return this.fault === TOO_LONG_FOR_PATH;
   }
 
   /**
@@ -428,7 +435,7 @@ export class RowHandler {
       const now = markOfState(state, this.view.nowMs);
       if (marks.some((then) => isRowChanged(then, now))) return { ran: new Run(NULL_ARRAY), state };
     }
-    this.allowNestedWork();
+    this.watchLength();
     const ran = this.runEach(calls, client);
     const error = this.obstacle();
     return error === undefined ? this.become(row, state, ballot, ran) : { ran: this.dropped(error), state };
@@ -467,14 +474,16 @@ export class RowHandler {
     client: Client,
     states: States,
     ballot: Version,
-    { guess, cells, fetch, longWork, isOptional = false, clients, endsAfter }: RowsOptions,
+    options: RowsOptions,
   ): RanRows | { readonly missed: ReadonlySet<RowName> } {
+    const { guess, cells, fetch, isOptional = false, clients, endsAfter } = options;
     const only = fetch !== undefined && calls.length === 1 ? calls[0] : undefined;
     this.begin(calls[0]?.database ?? 0, only?.mayStream === true && only.command.runs === undefined);
     const { view, given } = this;
     for (const [row, state] of states) given.give(row, state);
     given.guess = guess;
     given.cells = cells;
+    this.watchLength(options);
     const runs: Run[] = [];
     const refused = (error?: ErrorReply): RanRows => ({
       ran: this.dropped(isOptional || error === undefined ? IN_PARTS : error),
@@ -486,11 +495,8 @@ export class RowHandler {
       if (isOptional) view.mayStream = call.command.runs === undefined;
       view.database = call.database;
       if (isOptional && this.isLongInView(call)) return refused();
-      if (calls.length === 1 || isOptional) this.allowLongWork(call, calls.length === 1 ? longWork : undefined);
-      else this.allowNestedWork(longWork);
       const run = this.run(call, clients?.[runs.length] ?? client);
       runs.push(run);
-      if (this.needsParts) return refused();
       if (this.wanted !== undefined) throw this.wanted;
       if (given.missed !== undefined) {
         view.closeStreams();
@@ -510,7 +516,7 @@ export class RowHandler {
     const large = this.sealLinkedRows() ?? this.large.toUpload(view, given);
     if (large instanceof ErrorReply) return refused(large);
     if (large.length > 0 && fetch === undefined) return refused();
-    const uploads = large.length === 0 ? NO_UPLOADS : uploadsOf(large, calls);
+    const uploads = large.length === 0 ? NO_UPLOADS : uploadsOf(view, large, calls);
     let bytes = 0;
     for (let i = 0; i < view.rowCount; i++) {
       const row = view.rows[i] as Row;
@@ -579,11 +585,10 @@ export class RowHandler {
       return tombstoneOf(state);
     }
     this.applyTtl(row);
-    if (isUploaded)
-      return stateToUpload(
-        { type: row.storedType, expiresAtMs: row.expiresAtMs, modified: ballot },
-        row.elements as Elements,
-      );
+    if (isUploaded) {
+      const modified = row.isSeen ? ballot : modifiedOf(state);
+      return stateToUpload({ type: row.storedType, expiresAtMs: row.expiresAtMs, modified }, row.elements as Elements);
+    }
     view.detach(row);
     return stateAfter(view, row, state, ballot, this.policies.dotOf(name));
   }
@@ -599,17 +604,22 @@ export function ownReplies<R extends Ran>(ran: R): R {
 const MIN_SHARED_BYTES = 64;
 
 /**
- * Returns a function for each row that opens a scan over the elements to upload. The elements point into the commands'
+ * Returns the upload of each row. Its elements point into the commands'
  * arguments where possible, instead of being copied.
  */
-function uploadsOf(rows: readonly Row[], calls: readonly RowCommand[]): ReadonlyMap<RowName, Upload> {
+function uploadsOf(view: GivenView, rows: readonly Row[], calls: readonly RowCommand[]): ReadonlyMap<RowName, Upload> {
   const buffers = new Set(calls.map(({ args }) => args.bytes.buffer));
   const isArgument = (bytes: Uint8Array): boolean => bytes.length >= MIN_SHARED_BYTES && buffers.has(bytes.buffer);
   return new Map(
-    rows.map(({ head, headLength, elements }) => [
-      recurringText(head, 0, headLength),
-      () => scanToUpload(elements as Elements, isArgument),
-    ]),
+    rows.map((row) => {
+      const elements = row.elements as Elements;
+      const isAsWritten = row.isWrittenAhead && elements.staged.length + elements.dropped.length === 0;
+      const upload = {
+        open: () => scanAll(elements, isArgument),
+        cells: isAsWritten ? view.cellsAheadOf(row) : undefined,
+      };
+      return [recurringText(row.head, 0, row.headLength), upload];
+    }),
   );
 }
 

@@ -10,6 +10,7 @@
  * fetch, several-rows.ts reads the keys in a transaction.
  */
 
+import { pushAll } from '../util/arrays.ts';
 import { isStorageError } from '../engine/engine-error.ts';
 import { isPast, modifiedOf } from '../keyspace/state/given-rows.ts';
 import { endsExpired, type Level, QUORUM } from '../repl/coordinator/level.ts';
@@ -22,10 +23,14 @@ import { Args } from '../commands/args.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import { readFailureText } from '../commands/errors-cluster.ts';
 import { type LongRead, readInSlices } from './long-read.ts';
-import { Run } from '../dispatch/effects/run.ts';
+import { joinedRun, Run } from '../dispatch/effects/run.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
 import { ErrorReply, type Reply } from '../commands/reply.ts';
 import type { ClusterDeps } from '../dispatch/cluster/router.ts';
+import { partsByKey, replyOfParts, splittableKeys } from '../commands/by-key.ts';
+import { asFault, checkReply } from '../dispatch/handler-faults.ts';
+import { tickEnd } from '../env/env.ts';
+import { ROWS_IN_FLIGHT } from '../repl/transactions/row-locking.ts';
 import { DamagedCopy, errorOf, ownReplies, type RowCommand, type States } from './row-handler.ts';
 import type { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
@@ -142,8 +147,8 @@ export class SeveralReads {
     const rows = [...states.keys()].filter((row) => ATOMIC_LEVELS.has(levelOf(row).name));
     if (rows.length < 2) return [];
     const { reader } = this.runs;
-    const reads = await Promise.all(
-      rows.map((row) => reader.readLater(row, { level: levelOf(row), elements: 'none', deadlineMs })),
+    const reads = await this.readEach(rows, deadlineMs, (row, untilMs) =>
+      reader.readLater(row, { level: levelOf(row), elements: 'none', deadlineMs: untilMs }),
     );
     return rows.filter((row, i) => {
       const read = reads[i];
@@ -162,7 +167,34 @@ export class SeveralReads {
   private run(client: Client, call: RowCommand, states: States): Attempt | Promise<LongRead> {
     const { handler } = this.runs;
     if (handler.isLong(call, states)) return readInSlices(handler.server, call, client.context, states);
+    if (handler.server.keyspace.areManyKeys(splittableKeys(call.command, call.args)))
+      return this.runByKey(client, call, states);
     return this.runAtOnce(client, call, states);
+  }
+
+  /** Rejects with `Miss`. */
+  private async runByKey(client: Client, { command, args, database }: RowCommand, states: States): Promise<LongRead> {
+    const { handler } = this.runs;
+    const runs: Run[] = [];
+    let replyBytes = 0;
+    for (const part of partsByKey(command, args)) {
+      await tickEnd(handler.server.env.timers);
+      handler.begin(database);
+      handler.given.guess = (row) => ({ value: states.get(row) });
+      const run = ownReplies(handler.run({ command, args: part, database }, client));
+      this.host.server.publisher.announce(run);
+      runs.push(run);
+      try {
+        replyBytes = checkReply(run.reply, replyBytes);
+      } catch (thrown) {
+        throw asFault(thrown, command.name, handler.server.env.log);
+      }
+    }
+    const reply = replyOfParts(
+      command,
+      runs.map((run) => run.reply),
+    );
+    return { run: joinedRun(reply, runs), isOfOneMoment: false };
   }
 
   private runAtOnce(client: Client, call: RowCommand, states: States): Attempt {
@@ -185,19 +217,15 @@ export class SeveralReads {
     { wanted, states, levelOf, deadlineMs }: Fetch,
     read: (row: RowName, options: RowOptions) => Promise<RowRead>,
   ): Promise<ErrorReply | undefined> {
-    const reads = await Promise.all(
-      wanted.map(async (row) => {
-        const level = levelOf(row);
-        return {
-          row,
-          level,
-          outcome: await read(row, { level, deadlineMs, session: client.cluster.sessionAt(level) }),
-        };
-      }),
-    );
+    const reads = await this.readEach(wanted, deadlineMs, (row, untilMs) => {
+      const level = levelOf(row);
+      return read(row, { level, deadlineMs: untilMs, session: client.cluster.sessionAt(level) });
+    });
     const nowMs = this.host.server.env.clock.wallMs();
     const past: RowName[] = [];
-    for (const { row, level, outcome } of reads) {
+    for (const [i, outcome] of reads.entries()) {
+      const row = wanted[i] as RowName;
+      const level = levelOf(row);
       if (outcome.kind === 'elsewhere') continue;
       if (outcome.kind !== 'done') return new ErrorReply(readFailureText(outcome.kind));
       client.cluster.noteRead(row, modifiedOf(outcome.state), level !== QUORUM);
@@ -206,6 +234,28 @@ export class SeveralReads {
     }
     const ended = await Promise.all(past.map((row) => this.deleteExpired(client, row)));
     return ended.find((reply) => reply instanceof ErrorReply);
+  }
+
+  /**
+   * Reads the keys in parallel. If they are many, it reads a few hundred at a time, each with a deadline of their own, and ends
+   * at the first failure.
+   */
+  private async readEach(
+    rows: readonly RowName[],
+    deadlineMs: number,
+    read: (row: RowName, deadlineMs: number) => Promise<RowRead>,
+  ): Promise<RowRead[]> {
+    if (!this.host.server.keyspace.areManyKeys(rows.length))
+      return Promise.all(rows.map((row) => read(row, deadlineMs)));
+    const reads: RowRead[] = [];
+    for (let first = 0; first < rows.length; first += ROWS_IN_FLIGHT) {
+      await tickEnd(this.host.server.env.timers);
+      const untilMs = this.runs.deadlineMs();
+      const some = await Promise.all(rows.slice(first, first + ROWS_IN_FLIGHT).map((row) => read(row, untilMs)));
+      pushAll(reads, some);
+      if (some.some(({ kind }) => kind !== 'done' && kind !== 'elsewhere')) break;
+    }
+    return reads;
   }
 
   /**

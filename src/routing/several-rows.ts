@@ -213,7 +213,7 @@ export class SeveralRows {
       if (errorTextOf(run) !== OTHER_ROWS) return run;
       if (isScript(command)) this.roaming.note(call);
     }
-    return this.transactOne(client, command, args, rows.keys(), beyond);
+    return onlyRun(await this.runner.transact(client, rows, [call], beyond));
   }
 
   /** Returns the read-only form of the command, if it has one for these arguments and that reads a single key. */

@@ -9,7 +9,6 @@ import type { MemberId } from '../cluster/member.ts';
 import { type Level, levelText } from '../repl/coordinator/level.ts';
 import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
-import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import type { TransactionOutcome, TransactionRun } from '../repl/transactions/transaction-run.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import type { RowMark } from '../keyspace/rows/row.ts';
@@ -20,6 +19,7 @@ import type { SeveralRowsDeps } from './cluster-deps.ts';
 import {
   type Failure,
   failureText,
+  NO_QUORUM,
   notEverywhere,
   TOO_LARGE_TO_READ,
   TOO_MANY_KEYS,
@@ -140,7 +140,7 @@ export class TransactionRunner {
 
   /** Runs a transaction at level `quorum`. Returns its runs and the keys that it has written. */
   async run(request: Request): Promise<Ended> {
-    const { client, calls } = request;
+    const { calls } = request;
     const { writes } = this.runs;
     // A backup waits for the writes in flight (features/backups/backups.ts), but not for transactions that only read.
     const isWrite = !this.onlyReads(calls);
@@ -149,10 +149,18 @@ export class TransactionRunner {
       writes.underWay++;
     }
     try {
-      const isLarge = request.isInParts === true || this.runs.handler.large.isLargeRequest(calls);
-      const routed = isLarge ? undefined : await this.runRouted(request);
-      const isOver = routed !== undefined && (request.isOptional === true || !needsParts(routed));
-      return isOver ? routed : noted(client, await this.runInParts(request));
+      const { handler, transfers } = this.runs;
+      const isLarge =
+        handler.large.isLargeRequest(calls) || (isWrite && this.server.keyspace.areManyKeys(request.rows.size));
+      let isInParts = request.isInParts === true || isLarge;
+      for (let next = request; ; next = { ...request, deadlineMs: this.runs.deadlineMs() }) {
+        const done = isInParts ? await this.runInParts(next) : await this.runRouted(next);
+        const ended = next === request ? done : { ...done, hadMoreTime: true };
+        if (request.isOptional === true) return ended;
+        if (!isInParts && needsParts(done)) isInParts = true;
+        else if (errorTextOf(done.ran) !== NO_QUORUM) return ended;
+        else if (!transfers.running.hasDelayed(request.rows.keys(), next.deadlineMs)) return ended;
+      }
     } finally {
       if (isWrite) writes.underWay--;
     }
@@ -171,13 +179,10 @@ export class TransactionRunner {
     return missingRow === undefined ? done : await this.followRoute({ ...write, missingRow }, request);
   }
 
-  /**
-   * Runs the transaction at this node, and lets it fetch and upload values that are too large for one message. It gets
-   * a new deadline, because the attempt that found those values may have been slow.
-   */
-  private async runInParts({ client, rows, calls }: Request): Promise<Transacted> {
-    const done = await this.transactHere(client, rows, calls, this.runs.deadlineMs(), { isInParts: true });
-    return { ...done, hadMoreTime: true };
+  /** Runs the transaction at this node, where it may take long, and fetch and upload large values. */
+  private async runInParts({ client, rows, calls, deadlineMs }: Request): Promise<Ended> {
+    const done = await this.transactHere(client, rows, calls, deadlineMs, { isInParts: true });
+    return noted(client, { ...done, hadMoreTime: true });
   }
 
   onlyReads(calls: readonly RowCommand[]): boolean {
@@ -389,7 +394,6 @@ export class TransactionRunner {
     deadlineMs: number,
     { told, lacked, isLeased, isInParts = false, isOptional = false }: Partial<LocalTransactionOptions>,
   ): Promise<Transacted> {
-    if (rows.size > MAX_ROWS) return failed(TOO_MANY_KEYS);
     if (calls.some(({ command }) => callsFunctions(command))) await this.runs.systemRows.followFunctions();
     const { roaming } = this;
     const local = new LocalTransaction({
@@ -404,6 +408,7 @@ export class TransactionRunner {
       isInParts,
       isOptional,
     });
+    if (rows.size > local.maxRows) return failed(TOO_MANY_KEYS);
     const outcome = await this.keyspace.telling<TransactionOutcome>(client, 'rows', (isRestart) => {
       // A query may take longer than the request timeout. But a node that has forwarded the script would not wait.
       if (isRestart && told === undefined) local.deadlineMs = this.runs.deadlineMs();

@@ -4,7 +4,9 @@ import { sleep, tickEnd } from '../env/env.ts';
 import { defineClusterModule } from '../kernel/module.ts';
 import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import { STREAM, RemoteStreams } from '../routing/remote-streams.ts';
-import type { TransferDeps } from '../routing/value-transfers.ts';
+import type { TransferDeps } from '../routing/write-in-parts.ts';
+import { RUNNING, RunningWrites } from '../routing/running-writes.ts';
+import { WritePace } from '../dispatch/write-pace.ts';
 import { coordinatorModule } from './coordinator.ts';
 import { replicaModule } from './replica.ts';
 import { answerCells, CELLS } from '../repl/transactions/cell-message.ts';
@@ -15,23 +17,33 @@ const COPY_WAIT_MS = 5;
 export const largeValuesModule = defineClusterModule({
   name: 'large-values',
   needs: { replica: replicaModule, coordinator: coordinatorModule },
-  methods: [STREAM, CELLS],
-  create({ env, peers, keeper }, needs) {
-    const { replica, copies } = needs.replica;
+  methods: [STREAM, CELLS, RUNNING],
+  create({ env, config, peers, keeper, server }, needs) {
+    const { replica, copies, uploads } = needs.replica;
+    const { keyspace } = server;
+    const requestTimeoutMs = (): number => config.get('request-timeout');
+    const running = new RunningWrites({ env, peers, requestTimeoutMs });
+    const pace = new WritePace(keyspace.store, env.timers);
     const { coordinator } = needs.coordinator;
     const transfers: TransferDeps = {
       env,
       peers,
       view: keeper,
+      keyspace,
+      running,
+      requestTimeoutMs,
+      rest: () => pace.rest(),
+      losses: (head) => keyspace.losses(head),
+      adopt: (upload) => uploads.adopt(upload),
       nowMs: () => coordinator.nowMs(),
       limit: () => copies.limit,
-      fetch: async (row, version) => {
+      fetch: async (row, version, onPart) => {
         const slot = slotOfRow(row);
         // A replica that is not behind gets the transaction's lock in a moment. And a node that is deleting slots which
         // it does not own might delete a copy too.
         const waits = replica.isThere(slot) ? !copies.isBehind(slot) : replica.slotsToDrop > 0;
         const { rowsCopied } = copies.counts;
-        await (waits ? sleep(env.timers, COPY_WAIT_MS) : copies.bring(row, version));
+        await (waits ? sleep(env.timers, COPY_WAIT_MS) : copies.bring(row, version, onPart));
         return !waits && copies.counts.rowsCopied > rowsCopied;
       },
       fetched: (row) => copies.fetched(row),
@@ -42,6 +54,7 @@ export const largeValuesModule = defineClusterModule({
       self: () => keeper.self,
       firstNumber: coordinator.newestStamp,
     });
+    peers.hear(RUNNING, (notice) => running.hear(notice));
     peers.serve(STREAM, (request) => streams.answer(request));
     peers.serve(CELLS, (request) => answerCells(replica, request, () => tickEnd(env.timers)));
     return { transfers, streams, stop: () => streams.close() };

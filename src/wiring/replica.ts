@@ -48,6 +48,7 @@ export const replicaModule = defineClusterModule({
       sources: (row) => sourcesOf(keeper, slotOfRow(row)),
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (ahead) => keyspace.endCellsAhead(ahead),
+      hasCellsAhead: (slot) => keyspace.hasCellsAhead(slot),
       settle: (row) => coordinator().repairByNoOpWrite(row),
     });
     copies.deltas.maxBytes = server.memoryPlan.otherCacheBytes;

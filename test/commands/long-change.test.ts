@@ -7,11 +7,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { writeCrc64 } from '../../src/rdb/crc64.ts';
 import { RdbWriter } from '../../src/rdb/writer.ts';
-import { lookup } from '../../src/engine/store.ts';
-import { EXPIRY_PREFIX, headEnd } from '../../src/keyspace/rows/row-key.ts';
 import { Prng } from '../sim/prng.ts';
 import type { Word } from '../support/command-runner.ts';
 import { MemoryStore } from '../support/memory-store.ts';
+import { strayCellsOf } from '../support/stray-cells.ts';
 import { TicksRunner } from '../support/ticks-runner.ts';
 
 /** More than a turn changes, whatever the command. */
@@ -49,6 +48,12 @@ const FILLING = filling();
 
 /** Words, some of them twice. */
 const MANY: readonly Word[] = Array.from({ length: 2 * ELEMENTS }, (_, i) => `w${i % 4999}`);
+
+/** Most of what the collections have, and some that they lack. */
+const NUMBERS = Array.from({ length: ELEMENTS }, (_, i) => i + 300);
+const MEMBERS = NUMBERS.map((number) => `m${number}`);
+const FIELDS = ['field1', ...NUMBERS.map((number) => `field${number}`)];
+const IDS = NUMBERS.map((number) => `${number}-1`);
 
 const COMMANDS: Commands = [
   ['RENAME', 'list', 'out'],
@@ -115,6 +120,32 @@ const COMMANDS: Commands = [
   ['SADD', 'out', ...MANY],
   ['HSET', 'out', ...MANY],
   ['HMSET', 'out', ...MANY],
+  ['RPUSHX', 'list', ...MANY],
+  ['SADD', 'sa', ...MANY],
+  ['SREM', 'sa', ...MEMBERS],
+  ['SREM', 'sb', ...MEMBERS],
+  ['HSET', 'h', ...MANY],
+  ['HDEL', 'h', ...FIELDS],
+  ['HGETDEL', 'h', 'FIELDS', FIELDS.length, ...FIELDS],
+  ['HPEXPIRE', 'h', 4_000_000, 'NX', 'FIELDS', FIELDS.length, ...FIELDS],
+  ['HPERSIST', 'h', 'FIELDS', FIELDS.length, ...FIELDS],
+  ['HGETEX', 'h', 'PX', 4_000_000, 'FIELDS', FIELDS.length, ...FIELDS],
+  ['HSETEX', 'h', 'PX', 4_000_000, 'FIELDS', MANY.length / 2, ...MANY],
+  ['ZADD', 'za', 'GT', 'CH', ...MEMBERS.flatMap((member, i) => [i % 700, member])],
+  ['ZADD', 'za', ...MEMBERS.flatMap((member, i) => [i < 2000 ? i : 'no score', member])],
+  ['ZREM', 'za', ...MEMBERS],
+  ['XADD', 'st', 'MAXLEN', 1300, '9000-1', 'field', 'new'],
+  ['XADD', 'st', 'MINID', '9999', '9000-1', 'field', 'new'],
+  ['XADD', 'st', 'DELREF', 'MAXLEN', 100, '9000-1', 'field', 'new'],
+  ['XDEL', 'st', ...IDS],
+  ['XACKDEL', 'st', 'group', 'IDS', IDS.length, ...IDS],
+  ['XACK', 'st', 'group', ...IDS],
+  ['XCLAIM', 'st', 'group', 'you', 0, ...IDS, 'FORCE', 'JUSTID'],
+  ['XREADGROUP', 'GROUP', 'group', 'you', 'STREAMS', 'st', '>'],
+  ['XREADGROUP', 'GROUP', 'group', 'me', 'STREAMS', 'st', 0],
+  ['XREADGROUP', 'GROUP', 'group', 'you', 'CLAIM', 0, 'STREAMS', 'st', '>'],
+  ['XAUTOCLAIM', 'st', 'group', 'you', 0, 0, 'COUNT', 650],
+  ['XGROUP', 'DELCONSUMER', 'st', 'group', 'me'],
   ['BZMPOP', 0, 1, 'za', 'MIN', 'COUNT', 1700],
 ];
 
@@ -127,6 +158,7 @@ function flat([command]: readonly Word[], reply: unknown): unknown {
 /** With the rows that the words name, and some small ones. */
 async function filled(areWhole: boolean, ...words: readonly Word[]): Promise<TicksRunner> {
   const runner = new TicksRunner({ store: new MemoryStore(), areWhole });
+  runner.keyspace.mostAtOnce = 1000;
   for (const filling of FILLING) {
     const key = filling[1] === 'CREATE' || filling[1] === 'GROUP' ? 'st' : (filling[1] as Word);
     if (key === 'other' || words.includes(key)) await runner.run(9, ...filling);
@@ -167,29 +199,7 @@ async function content(runner: TicksRunner, keys: readonly string[] = KEYS): Pro
 /** Cells that no head names, when all garbage has been collected. */
 async function strayCells(runner: TicksRunner): Promise<number> {
   while (await runner.keyspace.collectGarbage());
-  const cursor = runner.store.cursor({
-    lower: Uint8Array.of(0),
-    upper: Uint8Array.of(EXPIRY_PREFIX >> 8, EXPIRY_PREFIX & 0xff),
-  });
-  let stray = 0;
-  let generations: string[] = [];
-  const view = runner.keyspace.newView();
-  view.begin(0, runner.nowMs);
-  try {
-    while (cursor.next() === lookup.FOUND) {
-      const end = headEnd(cursor.key);
-      if (end === cursor.key.length) {
-        const head = Buffer.from(cursor.value).toString('latin1');
-        generations = [head];
-      } else if (cursor.key[end] !== undefined && cursor.key.length > end + 9) {
-        const generation = Buffer.from(cursor.key.subarray(end + 1, end + 9)).toString('latin1');
-        if (!generations.some((head) => head.includes(generation))) stray++;
-      }
-    }
-  } finally {
-    cursor.close();
-  }
-  return stray;
+  return [...(await strayCellsOf(runner.store)).values()].reduce((sum, cells) => sum + cells, 0);
 }
 
 test('in turns or in one go, a command does the same', async () => {
@@ -208,6 +218,44 @@ test('in turns or in one go, a command does the same', async () => {
     assert.equal(inTicks.store.openCursors, 0, line);
     assert.ok(ticks > 0 || isQuick(words), `${line}: ${ticks} turns`);
   }
+});
+
+test('inside MULTI or a script, a long command takes several ticks too, and does the same', async () => {
+  for (const [i, words] of COMMANDS.entries()) {
+    if (isQuick(words) || words[0] === 'BZMPOP') continue;
+    const line = words.slice(0, 8).join(' ');
+    const play = async (areWhole: boolean): Promise<{ ticks: number; results: unknown[] }> => {
+      const runner = await filled(areWhole, ...words);
+      const queued = i % 2 === 0 ? [['MULTI'], ['INCR', 'runs'], words] : [];
+      for (const each of queued) await runner.run(0, ...each);
+      const script = "redis.call('INCR', 'runs') return redis.pcall(unpack(ARGV))";
+      const reply = runner.begin(0, ...(i % 2 === 0 ? ['EXEC'] : ['EVAL', script, 0, ...words]));
+      const ticks = await runner.untilDone(reply);
+      assert.equal(runner.keyspace.held.size + (await strayCells(runner)), 0, line);
+      const own = i % 2 === 0 ? ((await reply) as unknown[])[1] : await reply;
+      return { ticks, results: [flat(words, own), await runner.run(0, 'GET', 'runs'), await content(runner)] };
+    };
+    const [inTicks, whole] = [await play(false), await play(true)];
+    assert.deepEqual(inTicks.results, whole.results, line);
+    assert.ok(inTicks.ticks > whole.ticks, `${line}: ${inTicks.ticks} ticks`);
+  }
+});
+
+test('commands with many keys take several ticks, and nobody sees a part of their effect', async () => {
+  const runner = await filled(false);
+  const [first, last] = [MANY[0], MANY.at(-300)] as [Word, Word];
+  const seen = async (...words: readonly Word[]): Promise<unknown[]> => {
+    const reply = runner.begin(0, ...words);
+    for (let ticks = 0; ticks < 3; ticks++) await runner.tick();
+    const meanwhile = [await runner.begin(1, 'EXISTS', first, last), await runner.begin(1, 'INCR', 'counter')];
+    assert.ok((await runner.untilDone(reply)) > 0);
+    return [...meanwhile, await reply, await runner.run(1, 'EXISTS', first, last)];
+  };
+  assert.deepEqual(await seen('MSET', ...MANY.flatMap((key, i) => [key, i])), [0, 1, 'OK', 2]);
+  const values = MANY.map((_, i) => String(i + 4999 < MANY.length ? i + 4999 : i));
+  assert.deepEqual(await seen('MGET', ...MANY), [2, 2, values, 2]);
+  assert.deepEqual(await seen('EXISTS', ...MANY, 'none'), [2, 3, MANY.length, 2]);
+  assert.deepEqual(await seen('DEL', ...MANY), [2, 4, 4999, 0]);
 });
 
 /** Whether the command needs no turns even here. */
@@ -380,7 +428,9 @@ const BETWEEN: readonly ((runner: TicksRunner) => Promise<unknown>)[] = [
 test('a flush, a swap of databases or an end of time under way makes a command begin anew', async () => {
   for (const [i, words] of COMMANDS.entries()) {
     if (isQuick(words) || words[0] === 'BZMPOP') continue;
-    for (const between of [BETWEEN[i % BETWEEN.length]] as typeof BETWEEN) {
+    // The deadlines of fields and the idle times of entries count as they were when the command began.
+    const usesTime = words.includes('FIELDS') || words.some((word) => /CLAIM$|^XREADGROUP$/.test(String(word)));
+    for (const between of [BETWEEN[i % (usesTime ? 3 : BETWEEN.length)]] as typeof BETWEEN) {
       const line = `${words.join(' ')}, ${between.toString()}`;
       const [inTicks, whole] = [await filled(false, ...words), await filled(true, ...words)];
       const reply = inTicks.begin(0, ...words);

@@ -95,7 +95,7 @@ const NESTED_MERGES = {
 };
 
 for (const [name, commands] of Object.entries(NESTED_MERGES)) {
-  void test(`CMS.MERGE inside ${name} runs in slices, and never uses an outdated sum`, async (context) => {
+  void test(`CMS.MERGE inside ${name} runs in slices, and a write of its source waits`, async (context) => {
     const atOnce = context.mock.method(CounterSums.prototype, 'add').mock;
     const runner = await filled(COUNTERS);
     const merge = async (meanwhile: readonly string[]): Promise<unknown> => {
@@ -104,7 +104,7 @@ for (const [name, commands] of Object.entries(NESTED_MERGES)) {
       return await runner.run(0, 'CMS.QUERY', 'few', '7');
     };
     assert.deepEqual([await merge(['PING']), atOnce.callCount()], [[14], 0]);
-    assert.deepEqual([await merge(['CMS.INCRBY', 'k', '7', '1']), atOnce.callCount()], [[16], 2]);
-    assert.deepEqual([await merge(['PING']), atOnce.callCount()], [[16], 2]);
+    assert.deepEqual([await merge(['CMS.INCRBY', 'k', '7', '1']), atOnce.callCount()], [[14], 0]);
+    assert.deepEqual([await merge(['PING']), atOnce.callCount()], [[16], 0]);
   });
 }

@@ -6,6 +6,8 @@
 import { allCommands } from '../../src/admin/all-commands.ts';
 import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/dispatch/client.ts';
+import { RunningWrites } from '../../src/routing/running-writes.ts';
+import { tickEnd } from '../../src/env/env.ts';
 import { RemoteStreams } from '../../src/routing/remote-streams.ts';
 import { ClusterRunner } from '../../src/routing/cluster-runner.ts';
 import { whenSettled } from '../../src/dispatch/pending-reply.ts';
@@ -262,6 +264,12 @@ export class FakeNode {
         view,
         nowMs: () => coordinator.nowMs(),
         limit: () => Infinity,
+        keyspace: this.server.keyspace,
+        running: new RunningWrites({ env, peers, requestTimeoutMs: () => cluster.requestTimeoutMs }),
+        requestTimeoutMs: () => cluster.requestTimeoutMs,
+        rest: () => tickEnd(env.timers),
+        losses: () => '',
+        adopt: () => Promise.resolve(false),
         peers,
         fetch: () => Promise.resolve(false),
         fetched: () => undefined,

@@ -3,7 +3,7 @@
  * turn. Replies come back as plain values (`show` of command-runner.ts).
  */
 
-import { Client } from '../../src/dispatch/client.ts';
+import { type AnyCommand, Client } from '../../src/dispatch/client.ts';
 import type { ClientConnection } from '../../src/dispatch/client-connection.ts';
 import { Dispatcher } from '../../src/dispatch/dispatch.ts';
 import { whenSettled, PendingReply } from '../../src/dispatch/pending-reply.ts';
@@ -45,7 +45,7 @@ export class TicksRunner<S extends Store = MemoryStore> {
     this.keyspace = new Keyspace({ store, state, hlc, actor: 1 });
     this.server = bareServer({ env: this.env(), keyspace: this.keyspace });
     const all = commandsOfNode(this.server);
-    const commands = areWhole ? all.map((command) => ({ ...command, spansTicks: false })) : all;
+    const commands = areWhole ? all.map(inOneTick) : all;
     this.dispatcher = new Dispatcher(this.server, commands);
     this.server.setCommands(this.dispatcher.table.rows);
   }
@@ -128,4 +128,9 @@ export class TicksRunner<S extends Store = MemoryStore> {
 /** When all promises that are settled have had their say. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
+}
+
+function inOneTick(command: AnyCommand): AnyCommand {
+  const { subcommands } = command;
+  return { ...command, spansTicks: false, ...(subcommands && { subcommands: subcommands.map(inOneTick) }) };
 }

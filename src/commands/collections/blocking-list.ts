@@ -1,5 +1,6 @@
 /** Lists that are waited for: BLPOP BRPOP BLMPOP BLMOVE BRPOPLPUSH. Each is its non-blocking form plus how it waits. */
 
+import { BulksReply } from './bulks-reply.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { Args } from '../args.ts';
@@ -28,8 +29,9 @@ function undoPop(end: End): NonNullable<Blocking['undo']> {
 }
 
 function undoPopMany(args: Args, i: number, reply: Reply): Args {
-  const [, elements] = reply as readonly [Reply, readonly Reply[]];
-  return pushBack(args.at(i), popRequest(args, 2, endOf).from, elements.map(bytesOf));
+  const [, elements] = reply as readonly [Reply, readonly Reply[] | BulksReply];
+  const values = elements instanceof BulksReply ? elements.strings() : elements.map(bytesOf);
+  return pushBack(args.at(i), popRequest(args, 2, endOf).from, values);
 }
 
 /** BLMOVE and BRPOPLPUSH wait for their source; an element that was moved is not lost when the client has gone. */

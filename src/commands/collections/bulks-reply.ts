@@ -1,6 +1,6 @@
 /**
  * A long reply of bulk strings, encoded as it is made: chunks of bytes instead of an object for each string, so that
- * neither memory nor the tick that sends it grows with their number. Used by `runSliced` only.
+ * neither memory nor the tick that sends it grows with their number. Work in slices makes them.
  *
  * The chunks are the encoded strings one after another, the same in both protocols; a string may cross into the next
  * chunk.
@@ -72,6 +72,19 @@ export class BulksReply {
   /** The chunks, for the caller to keep; nothing may be added after this. */
   chunks(): Buffer[] {
     return this.length === 0 ? [...this.full] : [...this.full, this.last.subarray(0, this.length)];
+  }
+
+  /** Decodes the strings. Requires: `addEncoded` was not called. */
+  strings(): Uint8Array[] {
+    const bytes = Buffer.concat(this.chunks());
+    const strings: Uint8Array[] = [];
+    for (let at = 0; at < bytes.length;) {
+      const start = bytes.indexOf(LF, at) + 1;
+      const end = start + Number(bytes.toString('latin1', at + 1, start - 2));
+      strings.push(bytes.subarray(start, end));
+      at = end + 2;
+    }
+    return strings;
   }
 
   private append(bytes: Uint8Array): void {

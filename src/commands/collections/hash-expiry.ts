@@ -18,11 +18,14 @@ import type { Reply } from '../reply.ts';
 import type { EventRule } from '../events.ts';
 import { FIELDS, WHEN, usage } from '../syntax-words.ts';
 import { affectsFields } from './hash-events.ts';
+import { counted, inSteps, type Steps } from './in-steps.ts';
 
 /** The reply for each field. */
 const answer = { NO_FIELD: -2, NO_DEADLINE: -1, NOT_MET: 0, SET: 1, DELETED: 2 } as const;
 
 const NUMBER_OF_FIELDS = 'ERR Number of fields must be a positive integer';
+
+export const EACH_FIELD: Steps = { type: rowType.HASH, items: counted('FIELDS', 2), reply: 'each' };
 
 export const expiryHashCommands: readonly Command[] = [
   expire(`hexpire key seconds:i ${WHEN} ${FIELDS}`, 'Sets the time to live of fields, in seconds.', EX),
@@ -50,7 +53,7 @@ export const expiryHashCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc('Removes the expiry of fields.', '7.4.0', 'O(N) for N fields'),
-    run: persist,
+    ...inSteps(EACH_FIELD, persist),
   }),
 ];
 
@@ -65,7 +68,7 @@ function expire(words: string, summary: string, unit: ExpiryUnit): Command {
     flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc(summary, '7.4.0', 'O(N) for N fields'),
-    run: (view, args) => setDeadlines(view, args, name, unit),
+    ...inSteps({ ...EACH_FIELD, items: counted('FIELDS', 3) }, (view, args) => setDeadlines(view, args, name, unit)),
   });
 }
 

@@ -6,7 +6,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
-import { deadlineEvent, endAt, firstFieldOf } from './hash-expiry.ts';
+import { deadlineEvent, EACH_FIELD, endAt, firstFieldOf } from './hash-expiry.ts';
 import { fieldKeyAt, fieldsOf, fieldsToFill, type HashFields } from './hash-fields.ts';
 import { type AccessOptions, accessOptions, type FieldWords } from './hash-options.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
@@ -14,6 +14,7 @@ import type { Reply } from '../reply.ts';
 import type { EventRule } from '../events.ts';
 import { EXPIRATION, FIELDS } from '../syntax-words.ts';
 import { affectsFields, fieldsOfPairs } from './hash-events.ts';
+import { counted, inSteps } from './in-steps.ts';
 
 export const getexHashCommands: readonly Command[] = [
   hashCommand({
@@ -25,7 +26,7 @@ export const getexHashCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc('Returns the values of fields and deletes them.', '8.0.0', 'O(N) for N fields'),
-    run: getAndDelete,
+    ...inSteps(EACH_FIELD, getAndDelete),
   }),
   hashCommand({
     name: 'hgetex',
@@ -35,7 +36,7 @@ export const getexHashCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc('Returns the values of fields and sets their expiry.', '8.0.0', 'O(N) for N fields'),
-    run: getAndExpire,
+    ...inSteps(EACH_FIELD, getAndExpire),
   }),
   hashCommand({
     name: 'hsetex',
@@ -46,7 +47,10 @@ export const getexHashCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: hashDoc('Sets fields, optionally with a condition and an expiry.', '8.0.0', 'O(N) for N fields'),
-    run: setWithOptions,
+    ...inSteps(
+      { type: rowType.HASH, width: 2, items: counted('FIELDS', 2, 'FNX', 'FXX', 'NX', 'XX'), reply: 'last' },
+      setWithOptions,
+    ),
   }),
 ];
 

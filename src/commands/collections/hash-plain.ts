@@ -1,17 +1,15 @@
 /** Commands on single fields of a hash: HSET, HGET and others. Each field is an element. */
 
-import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { fieldKeyAt, fieldsAt, fieldsOf, fieldsToFill } from './hash-fields.ts';
-import { fillInTicks } from './long-store.ts';
 import { OK, type Reply } from '../reply.ts';
 import { affectsFields, writesFields } from './hash-events.ts';
+import { inSteps } from './in-steps.ts';
 
 export const hashCommand = commandsOf('hash');
 export const hashDoc = docsOf('hash');
@@ -26,8 +24,7 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: hashDoc('Sets fields of a hash.', '2.0.0', 'O(N) for N fields'),
-    spansTicks: true,
-    run: (view, args) => set(view, args, 'hset'),
+    ...inSteps({ type: rowType.HASH, width: 2, reply: 'sum' }, (view, args) => set(view, args, 'hset')),
   }),
   hashCommand({
     name: 'hmset',
@@ -38,11 +35,10 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: hashDoc('Sets fields of a hash, like HSET, and replies OK.', '2.0.0', 'O(N) for N fields'),
-    spansTicks: true,
-    run: (view, args) => {
+    ...inSteps({ type: rowType.HASH, width: 2, reply: 'last' }, (view, args) => {
       set(view, args, 'hmset');
       return OK;
-    },
+    }),
   }),
   hashCommand({
     name: 'hsetnx',
@@ -82,7 +78,7 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: hashDoc('Deletes fields of a hash.', '2.0.0', 'O(N) for N fields'),
-    run: remove,
+    ...inSteps({ type: rowType.HASH, reply: 'sum' }, remove),
   }),
   hashCommand({
     name: 'hlen',
@@ -119,15 +115,6 @@ export const plainHashCommands: readonly Command[] = [
 /** Returns the number of new fields. */
 function set(view: View, args: Args, name: string): Reply {
   if (args.count % 2 !== 0) throw new CommandError(wrongArity(name));
-  if (args.count > LONG_ELEMENTS) {
-    const row = typedRowAt(view, args, 1, rowType.HASH);
-    const filled = row.live
-      ? undefined
-      : fillInTicks(view, row, { args, step: 2, type: rowType.HASH }, (cells, word) =>
-          cells.add(ELEMENT, fieldKeyAt(args, word), args.at(word + 1)),
-        );
-    if (filled !== undefined) return filled;
-  }
   const fields = fieldsToFill(view, args);
   let added = 0;
   for (let i = 2; i < args.count; i += 2) if (fields.set(fieldKeyAt(args, i), args.at(i + 1))) added++;

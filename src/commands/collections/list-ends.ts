@@ -12,8 +12,7 @@ import { eachSliced, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { TWO_KEYS } from '../key-row.ts';
-import { fillInTicks } from './long-store.ts';
-import { addListed, type End, List, listCommand, listDoc, listOf, listToFill } from './list-row.ts';
+import { type End, List, listCommand, listDoc, listOf, listToFill } from './list-row.ts';
 import { clampToSafe, parseInt64 } from '../number.ts';
 import { numberedKeys, popRequest, type PopRequest } from '../numkeys.ts';
 import { optionName, syntaxError } from '../options.ts';
@@ -22,6 +21,8 @@ import { inOneGo, type Sliced } from '../sliced.ts';
 import { movesElement, popOf, poppedEnd, pushOf } from './list-events.ts';
 import { each } from '../events.ts';
 import { ENDS } from '../syntax-words.ts';
+import { BulksReply } from './bulks-reply.ts';
+import { inSteps } from './in-steps.ts';
 
 const MUST_BE_POSITIVE = 'ERR value is out of range, must be positive';
 const EACH_PUSHED = 'O(1) for each element';
@@ -36,8 +37,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Prepends elements to a list.', '1.0.0', EACH_PUSHED),
-    spansTicks: true,
-    run: (view, args) => push(view, args, 'head'),
+    ...inSteps({ type: rowType.LIST, reply: 'last' }, (view, args) => push(view, args, 'head')),
   }),
   listCommand({
     name: 'rpush',
@@ -48,8 +48,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Appends elements to a list.', '1.0.0', EACH_PUSHED),
-    spansTicks: true,
-    run: (view, args) => push(view, args, 'tail'),
+    ...inSteps({ type: rowType.LIST, reply: 'last' }, (view, args) => push(view, args, 'tail')),
   }),
   listCommand({
     name: 'lpushx',
@@ -60,7 +59,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Prepends elements to a list if it exists.', '2.2.0', EACH_PUSHED),
-    run: (view, args) => pushIfPresent(view, args, 'head'),
+    ...inSteps({ type: rowType.LIST, reply: 'last' }, (view, args) => pushIfPresent(view, args, 'head')),
   }),
   listCommand({
     name: 'rpushx',
@@ -71,7 +70,7 @@ export const listEndCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: listDoc('Appends elements to a list if it exists.', '2.2.0', EACH_PUSHED),
-    run: (view, args) => pushIfPresent(view, args, 'tail'),
+    ...inSteps({ type: rowType.LIST, reply: 'last' }, (view, args) => pushIfPresent(view, args, 'tail')),
   }),
   listCommand({
     name: 'lpop',
@@ -141,13 +140,6 @@ export const listEndCommands: readonly Command[] = [
 
 function push(view: View, args: Args, end: End): Reply {
   const row = typedRowAt(view, args, 1, rowType.LIST);
-  if (args.count > LONG_ELEMENTS && !row.live) {
-    const words = args.count - 2;
-    const filled = fillInTicks(view, row, { args, step: 1, type: rowType.LIST }, (cells, word) =>
-      addListed(cells, end === 'tail' ? word - 2 : words - (word - 2) - 1, args.at(word)),
-    );
-    if (filled !== undefined) return filled;
-  }
   const list = listToFill(view, row);
   for (let i = 2; i < args.count; i++) list.push(end, args.at(i));
   return list.length;
@@ -177,13 +169,13 @@ export function popOne(view: View, row: Row, end: End): Uint8Array {
 }
 
 /** Pops up to `most` elements from a live list. Throws `Miss`, `LongChange`. */
-function popSome(view: View, row: Row, end: End, most: number): Uint8Array[] {
+function popSome(view: View, row: Row, end: End, most: number): Reply {
   const list = listOf(view, row);
   const count = Math.min(most, list.length);
-  let values: Uint8Array[] = [];
-  if (count <= LONG_ELEMENTS) for (let left = count; left > 0; left--) values.push(list.pop(end));
+  let values: Reply;
+  if (count <= LONG_ELEMENTS) values = Array.from({ length: count }, () => list.pop(end));
   else {
-    values = (view.made(row)?.answer as Uint8Array[] | undefined) ?? copyEnd(view, row, end, count);
+    values = (view.made(row)?.answer as Reply | undefined) ?? copyEnd(view, row, end, count);
     if (end === 'head') list.dropHead(count);
     else list.dropTail(count);
   }
@@ -192,7 +184,7 @@ function popSome(view: View, row: Row, end: End, most: number): Uint8Array[] {
 }
 
 /** Copies the first `count` elements that pops from an end would return. Throws `Miss`, `LongChange`. */
-function copyEnd(view: View, row: Row, end: End, count: number): Uint8Array[] {
+function copyEnd(view: View, row: Row, end: End, count: number): Reply {
   const elements = view.elements(row);
   const list = new List(elements);
   const range = end === 'head' ? list.range(0, count) : list.range(list.length - count, list.length, true);
@@ -200,9 +192,9 @@ function copyEnd(view: View, row: Row, end: End, count: number): Uint8Array[] {
   return inOneGo(copySliced(elements, range));
 }
 
-function* copySliced(elements: Elements, range: TagRange): Sliced<Uint8Array[]> {
-  const values: Uint8Array[] = [];
-  yield* eachSliced(elements, range, (_position, value) => void values.push(copyOf(value)));
+function* copySliced(elements: Elements, range: TagRange): Sliced<Reply> {
+  const values = new BulksReply('array');
+  yield* eachSliced(elements, range, (_position, value) => values.add(value));
   return values;
 }
 

@@ -2,7 +2,7 @@
 
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
-import { LONG_ELEMENTS, LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
+import { LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
@@ -11,7 +11,7 @@ import { whenLoaded } from './collection-snapshot.ts';
 import { eachStepSliced, WRITTEN_ELEMENTS } from './collection-steps.ts';
 import type { ListEdit } from './list-edits.ts';
 import { addListed, List, type Match } from './list-row.ts';
-import { type ListSearch, Matches, matchesIn, walkFor } from './list-search.ts';
+import { type ListSearch, Matches, matchesIn, usesHashes, walkFor } from './list-search.ts';
 import type { Sliced } from '../sliced.ts';
 
 /** It is called with at least one match. Their indexes ascend. */
@@ -31,7 +31,9 @@ export function editList(view: View, row: Row, search: ListSearch, editOf: EditO
     view.setWritten(row, rowType.LIST, made.cells, KEEP_DEADLINE);
     return matches.length;
   }
-  if (!view.maySpanTicks || list.length <= LONG_ELEMENTS) return inPlace(matchesIn(list, search));
+  // A script that keeps changing a list would run again for each search, and could not use the hashes of its values.
+  const isRepeated = list.elements.staged.length > 0 && (list.length <= view.keyspace.mostAtOnce || usesHashes(list));
+  if (!view.maySpanTicks || list.length <= LONG_ELEMENTS || isRepeated) return inPlace(matchesIn(list, search));
   // Elements near the end where the search begins are found without extra ticks.
   const near = walkFor(list, search, LONG_ELEMENTS).ascending;
   if (near.length === search.most && !editOf(near).exceeds(list, LONG_ELEMENTS)) return inPlace(near);
@@ -51,7 +53,7 @@ function* edited(view: View, row: Row, search: ListSearch, editOf: EditOf, cells
     const matches = found.ascending;
     if (matches.length === 0) return matches;
     const edit = editOf(matches);
-    if (!(yield* whenLoaded(() => edit.exceeds(list, mostInPlace(length))))) return matches;
+    if (!(yield* whenLoaded(() => edit.exceeds(list, view.mostInPlace(length))))) return matches;
     cells.begin();
     let at = 0;
     const put = (each: Uint8Array | undefined): void => {

@@ -55,6 +55,10 @@ export function walkFor(list: List, search: ListSearch, reach = Infinity): Match
 /** By the array of a view's staged changes, which is not used beyond their commit. */
 const searched = new WeakMap<readonly StagedElement[], { passed: number; stored?: StoredHashes }>();
 
+export function usesHashes({ elements, length }: List): boolean {
+  return (searched.get(elements.staged)?.passed ?? 0) > length;
+}
+
 /** Returns the matches in ascending order. Throws `Miss`. */
 export function matchesIn(list: List, search: ListSearch): Match[] {
   const { staged, dropped } = list.elements;

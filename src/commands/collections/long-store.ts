@@ -1,13 +1,10 @@
 /** For handlers that make large collections: their slices (keyspace/cells/long-change.ts), and the commit after them. */
 
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
-import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import type { RowType } from '../../keyspace/rows/head.ts';
-import { CELLS_PER_SLICE, LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
+import { CELLS_PER_SLICE, LongChange } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
-import type { Args } from '../args.ts';
-import { eachStepSliced } from './collection-steps.ts';
 import type { Reply } from '../reply.ts';
 import type { Sliced } from '../sliced.ts';
 
@@ -43,39 +40,6 @@ export function inTicks(
   }
   if (isLong && view.maySpanTicks) throw new LongChange(row, make);
   return undefined;
-}
-
-/**
- * Creates the missing row of argument 1 from very many arguments, every `step`th from argument 2 on, and returns the
- * number of elements. Returns undefined if the caller must create the row itself, in this tick. If `put` gets the same
- * element twice, the last one counts. Throws `LongChange`.
- */
-export function fillInTicks(
-  view: View,
-  row: Row,
-  { args, step, type }: { args: Args; step: number; type: RowType },
-  put: (cells: CellsAhead, word: number) => void,
-): Reply | undefined {
-  const isLong = args.count > step * LONG_ELEMENTS;
-  return inTicks(view, row, { type, expiresAtMs: 0, isLong }, (cells) => filled(cells, { args, step }, put));
-}
-
-function* filled(
-  cells: CellsAhead,
-  { args, step }: { args: Args; step: number },
-  put: (cells: CellsAhead, word: number) => void,
-): Sliced<Reply> {
-  for (let word = 2; word < args.count; word += step) {
-    put(cells, word);
-    if (cells.count % CELLS_PER_SLICE === 0) yield undefined;
-  }
-  cells.write();
-  let count = 0;
-  yield* eachStepSliced(cells.walk(ELEMENT), () => {
-    count++;
-  });
-  cells.count = count;
-  return count;
 }
 
 /** Writes items into cells, slice by slice. `width`: cells per item. */

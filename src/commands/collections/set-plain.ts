@@ -3,7 +3,6 @@
 import { EMPTY } from '../../util/bytes.ts';
 import { ELEMENT } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { LONG_ELEMENTS } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
@@ -12,7 +11,6 @@ import { scanRow } from './collection-scan.ts';
 import { eachStepSliced } from './collection-steps.ts';
 import type { Command } from '../command.ts';
 import { TWO_KEYS } from '../key-row.ts';
-import { fillInTicks } from './long-store.ts';
 import { memberCopy, memberOf } from './member-key.ts';
 import { type Reply, SetReply } from '../reply.ts';
 import { walkable } from './collection-random.ts';
@@ -20,6 +18,7 @@ import { memberKeyAt, membersAt, setCommand, setDoc } from './set-row.ts';
 import type { Sliced } from '../sliced.ts';
 import { each, type PutEvent, type TouchedRow } from '../events.ts';
 import { inSetOrder, smallIntegersOf } from './set-order.ts';
+import { inSteps } from './in-steps.ts';
 
 export const plainSetCommands: readonly Command[] = [
   setCommand({
@@ -31,8 +30,7 @@ export const plainSetCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: setDoc('Adds members to a set.', '1.0.0', 'O(N) for N members'),
-    spansTicks: true,
-    run: add,
+    ...inSteps({ type: rowType.SET, reply: 'sum' }, add),
   }),
   setCommand({
     name: 'srem',
@@ -43,7 +41,7 @@ export const plainSetCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: setDoc('Removes members from a set.', '1.0.0', 'O(N) for N members'),
-    run: remove,
+    ...inSteps({ type: rowType.SET, reply: 'sum' }, remove),
   }),
   setCommand({
     name: 'sismember',
@@ -110,15 +108,6 @@ export const plainSetCommands: readonly Command[] = [
 ];
 
 function add(view: View, args: Args): Reply {
-  if (args.count > LONG_ELEMENTS) {
-    const row = typedRowAt(view, args, 1, rowType.SET);
-    const filled = row.live
-      ? undefined
-      : fillInTicks(view, row, { args, step: 1, type: rowType.SET }, (cells, word) =>
-          cells.add(ELEMENT, memberKeyAt(args, word), EMPTY),
-        );
-    if (filled !== undefined) return filled;
-  }
   const members = elementsToFill(view, args, 1, rowType.SET);
   let added = 0;
   for (let i = 2; i < args.count; i++) {

@@ -5,7 +5,7 @@ import type { Random } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
+import { LongChange } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
 import { BulksReply } from './bulks-reply.ts';
@@ -71,8 +71,8 @@ function pop(view: View, args: Args, { random }: Context): Reply {
     view.setWritten(row, rowType.SET, made.cells, KEEP_DEADLINE);
     return made.answer as Reply;
   }
-  if (view.maySpanTicks && Math.min(count, members.count) > mostInPlace(members.count)) {
-    throw new LongChange(row, (cells) => popSliced(members, count, random, cells));
+  if (view.maySpanTicks && Math.min(count, members.count) > view.mostInPlace(members.count)) {
+    throw new LongChange(row, (cells) => popSliced(members, count, random, cells), { isCertain: true });
   }
   const picked = inOneGo(pickDifferent(walkable(members), count, random));
   if (picked.length === members.count) view.remove(row);

@@ -33,6 +33,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'transaction',
     doc: keyDoc('Deletes keys.', '1.0.0', 'O(N) for N keys'),
+    byKey: 'sum',
     run: remove,
   }),
   keyCommand({
@@ -46,6 +47,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'transaction',
     doc: keyDoc('Deletes keys. The same as DEL, which also frees space in the background.', '4.0.0', 'O(N) for N keys'),
+    byKey: 'sum',
     run: remove,
   }),
   keyCommand({
@@ -58,6 +60,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'read',
     doc: keyDoc('Counts how many of the keys exist.', '1.0.0', 'O(N) for N keys'),
+    byKey: 'sum',
     run: countLive,
   }),
   keyCommand({
@@ -70,6 +73,7 @@ export const plainKeyCommands: readonly Command[] = [
     keys: ALL_KEYS,
     access: 'read',
     doc: keyDoc('Counts how many of the keys exist; access times are not tracked.', '3.2.1', 'O(N) for N keys'),
+    byKey: 'sum',
     run: countLive,
   }),
   keyCommand({

@@ -173,26 +173,16 @@ function storeSum(view: View, args: Args, summands: readonly Summand[], meta: Ui
   const becoming = { type: rowType.COUNT_MIN, expiresAtMs: row.expiresAtMs, isLong: pieces > LONG_ELEMENTS };
   const reply = inTicks(view, row, becoming, (cells) => sumSliced(cells, summands, meta));
   if (reply !== undefined) return reply;
-  const made = becoming.isLong ? sumOverTicks(view, args, summands) : undefined;
-  const { keys, values } = made ?? inOneGo(piecesOfSum(summands, false));
+  const { keys, values } = inOneGo(piecesOfSum(summands));
   createSketch(view, row, rowType.COUNT_MIN, meta).addRising(ELEMENT, keys, (i) => values[i] as Uint8Array);
   return OK;
 }
 
 type Pieces = Record<'keys' | 'values', Uint8Array[]>;
 
-/** Computes the sum where `inTicks` cannot be used. Returns undefined if it must be done in this tick. */
-function sumOverTicks(view: View, args: Args, summands: readonly Summand[]): Pieces | undefined {
-  const slices = piecesOfSum(summands, true);
-  const sources = summands.map((_, i) => rowAt(view, args, 3 + i));
-  const task = `cms.merge ${summands.map(({ weight }) => weight).join()}`;
-  return view.longWork?.resultOf(view, slices) ?? view.longWork?.resultFrom(sources, task, slices);
-}
-
-function* piecesOfSum(summands: readonly Summand[], spansTicks: boolean): Sliced<Pieces> {
+function* piecesOfSum(summands: readonly Summand[]): Sliced<Pieces> {
   const sums = new CounterSums();
-  if (spansTicks) yield* sums.addSliced(summands);
-  else for (const summand of summands) sums.add(summand);
+  for (const summand of summands) sums.add(summand);
   if (!sums.fits) refuse(MERGE_OVERFLOW);
   const keys: Uint8Array[] = [];
   const values: Uint8Array[] = [];

@@ -2,6 +2,7 @@
 
 import { packCollection } from '../../keyspace/cells/element-pack.ts';
 import type { Elements } from '../../keyspace/cells/elements.ts';
+import { LongChange } from '../../keyspace/cells/long-change.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { maxOf, sum } from '../../util/arrays.ts';
@@ -253,11 +254,15 @@ function merge(view: View, args: Args, context: Context): Reply {
     new StoredDigest(replaced()).addAll(contents);
     return OK;
   }
-  const made = view.longWork?.resultOf(view, mergedApart(sources, compression, args, context));
-  if (made === undefined) {
+  const row = rowAt(view, args, 1);
+  const made = view.made(row);
+  if (made !== undefined) putAll(replaced(), made.answer as Elements);
+  else if (view.maySpanTicks)
+    throw new LongChange(row, () => mergedApart(sources, compression, args, context), { isCertain: true });
+  else {
     const operation = mergeOf(sources);
     operate(replaced(), operation, args, context);
-  } else putAll(replaced(), made);
+  }
   return OK;
 }
 
@@ -265,7 +270,7 @@ function mergeOf(sources: readonly StoredDigest[]): Operation<'mergeDigests'> {
   return { name: 'mergeDigests', items: sources.map(({ array }) => array.elements.packed()), areStored: true };
 }
 
-/** Waits for the worker thread as long work, so that the keys stay locked and the request does not time out. */
+/** Waits for the worker thread in a long change, so that the keys stay as they are and the request does not time out. */
 function* mergedApart(
   sources: readonly StoredDigest[],
   compression: number,

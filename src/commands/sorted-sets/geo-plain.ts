@@ -12,6 +12,7 @@ import { NULL_ARRAY, type Reply } from '../reply.ts';
 import { putScore } from './sorted-set-plain.ts';
 import { sortedSetAt, sortedSetToFill } from './sorted-set-row.ts';
 import { each } from '../events.ts';
+import { afterOptions, inSteps } from '../collections/in-steps.ts';
 
 export const plainGeoCommands: readonly Command[] = [
   geoCommand({
@@ -23,7 +24,7 @@ export const plainGeoCommands: readonly Command[] = [
     flags: ['write', 'denyoom'],
     access: 'update',
     doc: geoDoc('Adds members with their coordinates.', '3.2.0', 'O(log(N)) for each member'),
-    run: add,
+    ...inSteps({ type: rowType.SORTED_SET, width: 3, items: afterOptions('NX', 'XX', 'CH'), reply: 'sum' }, add),
   }),
   geoCommand({
     name: 'geopos',

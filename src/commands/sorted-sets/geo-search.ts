@@ -4,7 +4,7 @@ import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import { SLICED_FROM } from '../collections/collection-row.ts';
+import { isLarge, SLICED_FROM } from '../collections/collection-row.ts';
 import { eachStepSliced } from '../collections/collection-steps.ts';
 import type { Command, KeyFinder } from '../command.ts';
 import { CommandError } from '../errors.ts';
@@ -23,7 +23,7 @@ import {
   orderRange,
   type Scored,
   scoreOfOrder,
-  type SortedSet,
+  SortedSet,
   sortedSetAt,
   storeScoredSliced,
   storeSortedSet,
@@ -32,6 +32,9 @@ import { scoreAt } from './sorted-set-words.ts';
 import { overwrites } from '../events.ts';
 import { COUNT_ANY, ORDER, SEARCH_SHAPE, UNIT, WITH_PLACE, usage } from '../syntax-words.ts';
 import { centreOf, polygonOf } from './geo-polygon.ts';
+import { eachStep } from '../../keyspace/cells/elements.ts';
+import { readSnapshot, whenLoaded } from '../collections/collection-snapshot.ts';
+import { ReplyRows } from '../reply-rows.ts';
 
 const COMPLEXITY = 'O(N+log(M)) for N members in the cells around the shape and M in the shape';
 
@@ -73,7 +76,7 @@ export const geoSearchCommands: readonly Command[] = [
     flags: ['readonly'],
     access: 'read',
     doc: geoDoc('Returns the members in a circle or a box.', '6.2.0', COMPLEXITY),
-    run: (view, args) => search(view, args, { kind: 'search', store: 'never', key: 1, options: 2 }),
+    ...reading({ kind: 'search', store: 'never', key: 1, options: 2 }),
   }),
   geoCommand({
     name: 'geosearchstore',
@@ -126,7 +129,7 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       flags: ['readonly'],
       access: 'read',
       doc: geoDoc(`${summary} Read-only variant.`, '3.2.10', COMPLEXITY),
-      run: (view, args) => search(view, args, { ...form, store: 'never' }),
+      ...reading({ ...form, store: 'never' }),
     }),
   ];
 }
@@ -305,6 +308,36 @@ function search(view: View, args: Args, form: Form): Reply {
     return stored ?? storeSortedSet(view, row, inOneGo(scoredMatches(set, request)));
   }
   return inOneGo(matchesOf(set, request)).map((match) => matchReply(match, request));
+}
+
+/** The handlers of a search that stores nothing. */
+function reading(form: Form): Required<Pick<Command, 'run' | 'isLong' | 'runSliced'>> {
+  return {
+    run: (view, args) => search(view, args, form),
+    isLong: (view, args) =>
+      isLarge(view, args, form.key, rowType.SORTED_SET) &&
+      coversMany(sortedSetAt(view, args, form.key) as SortedSet, args, form),
+    runSliced: (view, args, context) =>
+      readSnapshot(view, rowAt(view, args, form.key), function* (elements) {
+        const set = new SortedSet(elements);
+        const request = yield* whenLoaded(() => requestOf(args, form, set));
+        const replies = new ReplyRows(view, context);
+        for (const match of yield* matchesOf(set, request)) yield* replies.addAll([matchReply(match, request)]);
+        return replies.finish();
+      }),
+  };
+}
+
+/** Whether the cells around the shape have too many members for one tick. Throws `Miss`, `CommandError`. */
+function coversMany(set: SortedSet, args: Args, form: Form): boolean {
+  const { centre, shape, takesAny } = requestOf(args, form, set);
+  if (centre === undefined || shape === undefined || takesAny) return false;
+  let left = SLICED_FROM;
+  for (const cell of cellsAround(shape, centre)) {
+    const [least, past] = scoresOf(cell);
+    if (left >= 0) eachStep(set.walk(orderRange(least, past)), () => --left >= 0);
+  }
+  return left < 0;
 }
 
 function* storeSliced(set: SortedSet, request: Request, cells: CellsAhead): Sliced<Reply> {

@@ -11,6 +11,7 @@ import { DoubleReply, type Reply } from '../reply.ts';
 import { SortedSet, sortedSetAt, sortedSetCommand, sortedSetDoc, sortedSetToFill } from './sorted-set-row.ts';
 import { scoreAt } from './sorted-set-words.ts';
 import { each, hasWord } from '../events.ts';
+import { inSteps, type Items } from '../collections/in-steps.ts';
 
 export const plainSortedSetCommands: readonly Command[] = [
   sortedSetCommand({
@@ -22,7 +23,9 @@ export const plainSortedSetCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: sortedSetDoc('Adds members to a sorted set, or updates their scores.', '1.2.0', 'O(log(N)) for each member'),
-    run: (view, args) => add(view, args, false),
+    ...inSteps({ type: rowType.SORTED_SET, width: 2, items: scoresOf, reply: 'sum' }, (view, args) =>
+      add(view, args, false),
+    ),
   }),
   sortedSetCommand({
     name: 'zincrby',
@@ -43,7 +46,7 @@ export const plainSortedSetCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: sortedSetDoc('Deletes members.', '1.2.0', 'O(M*log(N)) for M members'),
-    run: remove,
+    ...inSteps({ type: rowType.SORTED_SET, reply: 'sum' }, remove),
   }),
   sortedSetCommand({
     name: 'zscore',
@@ -152,6 +155,12 @@ function addOptions(args: Args, increment: boolean): AddOptions {
     increment: has(given, option.INCR),
     first,
   };
+}
+
+/** Returns undefined for INCR, which takes only one pair. */
+function scoresOf(args: Args): Items | undefined {
+  const { first, increment } = addOptions(args, false);
+  return increment ? undefined : { first, end: args.count };
 }
 
 function has(given: number, bit: number): boolean {

@@ -7,7 +7,7 @@ import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { keyAfter } from '../../keyspace/cells/elements.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { LongChange, mostInPlace } from '../../keyspace/cells/long-change.ts';
+import { LongChange } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
@@ -63,9 +63,10 @@ function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   }
   const { range, skip, most } = selection;
   const set = new SortedSet(view.elements(row));
-  const limit = view.maySpanTicks ? mostInPlace(set.count, 2) : Infinity;
+  const limit = view.maySpanTicks ? view.mostInPlace(set.count, 2) : Infinity;
   const members = set.list(range, Math.min(most, limit + 1), skip);
-  if (members.length > limit) throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells));
+  if (members.length > limit)
+    throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells), { isCertain: true });
   if (members.length === set.count && members.length > 1) view.remove(row);
   else for (const each of members) set.drop(each);
   view.removeIfEmpty(row);

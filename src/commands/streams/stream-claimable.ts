@@ -7,7 +7,10 @@
  */
 
 import { type Group, isNacked, type PendingEntry } from './stream-group.ts';
-import { GREATEST_ID, LEAST_ID } from './stream-id.ts';
+import { GREATEST_ID, idAfter, LEAST_ID, type StreamId } from './stream-id.ts';
+import type { Draft } from '../../keyspace/cells/draft.ts';
+import { sortSliced } from '../keys/sort-sliced.ts';
+import type { Sliced } from '../sliced.ts';
 
 /** Up to `count` entries that have been idle for `minIdleMs` and are still in the stream. Throws `Miss`. */
 export function claimable(group: Group, nowMs: number, minIdleMs: number, count: number): PendingEntry[] {
@@ -30,6 +33,34 @@ export function claimable(group: Group, nowMs: number, minIdleMs: number, count:
     }
   }
   return entries;
+}
+
+/** Like `claimable`, but returns the ids of all due entries, including deleted ones. */
+export function* claimableInSteps(
+  draft: Draft,
+  groupNow: () => Group,
+  nowMs: number,
+  minIdleMs: number,
+): Sliced<StreamId[]> {
+  const due: { id: StreamId; time: number; age: number }[] = [];
+  for (let next: StreamId | undefined = LEAST_ID; next !== undefined;) {
+    const first: StreamId = next;
+    const page: typeof due = yield* draft.step((items) => {
+      const group = groupNow();
+      const entries: PendingEntry[] = [];
+      group.eachPending(first, GREATEST_ID, (id, pending) => entries.push({ id, ...pending }) < items);
+      return entries.map((each) => {
+        const { id, consumer, deliveredMs } = each;
+        const age = nowMs - deliveredMs >= minIdleMs || minIdleMs === 0 ? group.ageOf(each) : -1;
+        return { id, time: isNacked(consumer) ? -1 : deliveredMs, age };
+      });
+    });
+    for (const each of page) if (each.age >= 0) due.push(each);
+    const last = page.at(-1);
+    next = last && idAfter(last.id);
+  }
+  const sorted = yield* sortSliced(due, (a, b) => a.time - b.time || b.age - a.age);
+  return sorted.map(({ id }) => id);
 }
 
 /** The time until the next pending entry has been idle for `minIdleMs`; undefined if there is none. Throws `Miss`. */

@@ -15,6 +15,8 @@ import { Group } from './stream-group.ts';
 import { idAt, type StreamId } from './stream-id.ts';
 import { type Stream, streamAt, streamCommand, streamDoc } from './stream-row.ts';
 import { deletesEntries } from './stream-events.ts';
+import { counted, inSteps } from '../collections/in-steps.ts';
+import { ofIds } from './stream-steps.ts';
 
 /**
  * What happens to a deleted entry in consumer groups: KEEPREF: it stays pending; DELREF: it is removed there too;
@@ -44,7 +46,7 @@ export const deletionStreamCommands: readonly Command[] = [
       '8.2.0',
       'O(N) for N ids',
     ),
-    run: deleteEntries,
+    ...inSteps(ofIds('each', counted('IDS', 2)), deleteEntries),
   }),
   streamCommand({
     name: 'xackdel',
@@ -55,7 +57,7 @@ export const deletionStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Acknowledges entries and deletes them.', '8.2.0', 'O(N) for N ids'),
-    run: acknowledgeAndDelete,
+    ...inSteps(ofIds('each', counted('IDS', 3)), acknowledgeAndDelete),
   }),
 ];
 

@@ -261,7 +261,7 @@ export class Group {
   }
 
   /** The entry is no longer pending. Throws `Miss`. */
-  release(id: StreamId, { consumer }: Pending): void {
+  release(id: StreamId, { consumer }: Pick<Pending, 'consumer'>): void {
     this.stream.elements.drop(PENDING, this.keyOf(id));
     this.leave(id, consumer);
     this.hasReleased = true;
@@ -323,19 +323,22 @@ export class Group {
 
   /** Sorts pending entries by when they were assigned to their consumers. Throws `Miss`. */
   inOrderOfAssignment<T extends Pick<PendingEntry, 'id' | 'consumer'>>(entries: readonly T[]): T[] {
-    const aged = entries.map((entry) => {
-      const record = this.stream.elements.get(CONSUMER_PENDING, this.keyOfConsumer(entry.consumer, entry.id));
-      const assignment = record?.length === ASSIGNMENT_BYTES ? readU32(record, 0) : 0;
-      // Only the low 32 bits of the counter are stored.
-      return { entry, age: (this.assignments - assignment) >>> 0 };
-    });
+    const aged = entries.map((entry) => ({ entry, age: this.ageOf(entry) }));
     return aged.sort((a, b) => b.age - a.age).map(({ entry }) => entry);
   }
 
+  /** Returns the number of assignments since that of a pending entry. Throws `Miss`. */
+  ageOf({ id, consumer }: Pick<PendingEntry, 'id' | 'consumer'>): number {
+    const record = this.stream.elements.get(CONSUMER_PENDING, this.keyOfConsumer(consumer, id));
+    const assignment = record?.length === ASSIGNMENT_BYTES ? readU32(record, 0) : 0;
+    // Only the low 32 bits of the counter are stored.
+    return (this.assignments - assignment) >>> 0;
+  }
+
   /** Deletes a consumer and its pending entries. Throws `Miss`. */
-  removeConsumer({ name }: Consumer): void {
+  removeConsumer({ name }: Pick<Consumer, 'name'>, pending = this.pendingIdsOf(name, LEAST_ID)): void {
     const { elements } = this.stream;
-    for (const id of this.pendingIdsOf(name, LEAST_ID)) {
+    for (const id of pending) {
       elements.drop(PENDING, this.keyOf(id));
       elements.drop(CONSUMER_PENDING, this.keyOfConsumer(name, id));
       this.pending--;

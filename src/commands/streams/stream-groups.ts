@@ -14,6 +14,11 @@ import { Group } from './stream-group.ts';
 import { idAt, idOrEdgeAt, LEAST_ID, type StreamId } from './stream-id.ts';
 import { quoted, type Stream, streamAt, streamCommand, streamDoc, streamToFill, unseen } from './stream-row.ts';
 import { each, noEvents } from '../events.ts';
+import { type Draft, draftOf } from '../../keyspace/cells/draft.ts';
+import { from, inSteps } from '../collections/in-steps.ts';
+import { rowAt } from '../key-row.ts';
+import type { Sliced } from '../sliced.ts';
+import { mostPending, ofIds } from './stream-steps.ts';
 
 const SECOND_KEY = { first: 2, last: 2, step: 1 } as const;
 
@@ -99,6 +104,7 @@ const groupSubcommands: readonly Command[] = [
     keys: SECOND_KEY,
     access: 'update',
     doc: streamDoc('Deletes a consumer and its pending entries.', '5.0.0', 'O(N) for N pending entries'),
+    spansTicks: true,
     ...unseen(removeConsumer),
   }),
   {
@@ -131,7 +137,8 @@ export const streamGroupCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Acknowledges entries, which removes them from the pending list.', '5.0.0', 'O(N) for N ids'),
-    ...unseen(acknowledge),
+    spansTicks: true,
+    ...unseen(inSteps(ofIds('sum', from(3)), acknowledge).run),
   }),
 ];
 
@@ -225,9 +232,30 @@ function removeConsumer(view: View, args: Args): Reply {
   const group = groupAt(view, args);
   const consumer = group.consumer(args.at(4));
   if (consumer === undefined) return 0;
-  group.removeConsumer(consumer);
-  group.save();
+  const isLong = (): boolean => consumer.pending > mostPending(view, group.stream);
+  const drafted = draftOf(view, rowAt(view, args, 2), isLong, (draft) => removeInSteps(draft, view, args));
+  if (drafted !== undefined) drafted();
+  else {
+    group.removeConsumer(consumer);
+    group.save();
+  }
   return consumer.pending;
+}
+
+function* removeInSteps(draft: Draft, view: View, args: Args): Sliced<void> {
+  const name = args.at(4);
+  for (let next: StreamId | undefined = LEAST_ID; next !== undefined;) {
+    const first: StreamId = next;
+    next = yield* draft.step((most) => {
+      const group = groupAt(view, args);
+      const ids = group.pendingIdsOf(name, first, most + 1);
+      const isLast = ids.length <= most;
+      for (const id of ids.slice(0, most)) group.release(id, { consumer: name });
+      if (isLast) group.removeConsumer({ name }, []);
+      group.save();
+      return ids[most];
+    });
+  }
 }
 
 function acknowledge(view: View, args: Args): Reply {

@@ -22,15 +22,26 @@ import {
   tryIdAt,
 } from './stream-id.ts';
 import { entryReply } from './stream-plain.ts';
-import { quoted, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
+import { quoted, Stream, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
 import { namesConsumer } from './stream-events.ts';
 import { reportsAtLeast } from '../reported-version.ts';
+import { type Draft, draftOf } from '../../keyspace/cells/draft.ts';
+import { counted, inSteps, whileItems } from '../collections/in-steps.ts';
+import { rowAt } from '../key-row.ts';
+import { ReplyRows } from '../reply-rows.ts';
+import type { Sliced } from '../sliced.ts';
+import { mostPending, ofIds } from './stream-steps.ts';
+import { SLICED_FROM } from '../collections/collection-row.ts';
+import { readSnapshot, whenLoaded } from '../collections/collection-snapshot.ts';
 
 /** Entries that XAUTOCLAIM claims without a COUNT, and entries it visits for each, as in Redis. */
 const CLAIM_COUNT = 100;
 const LOOKED_AT_FACTOR = 10;
 /** A COUNT beyond this is refused, as in Redis. */
 const MAX_CLAIM_COUNT = 2 ** 59 - 1;
+
+/** The pending entries that a long XPENDING looks at in one slice. */
+const PAGE_ENTRIES = 500;
 
 const BAD_ID_COUNT = 'ERR numids must be a positive integer';
 
@@ -44,6 +55,8 @@ export const pendingStreamCommands: readonly Command[] = [
     access: 'read',
     doc: streamDoc('Shows the entries that were delivered but not acknowledged.', '5.0.0', 'O(N) for N entries'),
     run: pending,
+    isLong: isLongPending,
+    runSliced: pendingSliced,
   }),
   streamCommand({
     name: 'xclaim',
@@ -57,7 +70,16 @@ export const pendingStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Transfers pending entries to another consumer.', '5.0.0', 'O(N) for N ids'),
-    ...unseen(claim),
+    spansTicks: true,
+    ...unseen(
+      inSteps(
+        ofIds(
+          'each',
+          whileItems(5, (args, i) => tryIdAt(args, i) !== undefined),
+        ),
+        claim,
+      ).run,
+    ),
   }),
   streamCommand({
     name: 'xautoclaim',
@@ -74,6 +96,7 @@ export const pendingStreamCommands: readonly Command[] = [
       '6.2.0',
       'O(N) for N entries',
     ),
+    spansTicks: true,
     ...unseen(claimIdle),
   }),
   streamCommand({
@@ -85,7 +108,8 @@ export const pendingStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Releases pending entries, so that any consumer can claim them at once.', '8.8.0', 'O(N) for N ids'),
-    ...unseen(nack),
+    spansTicks: true,
+    ...unseen(inSteps(ofIds('sum', counted('IDS', 4)), nack).run),
   }),
 ];
 
@@ -99,6 +123,35 @@ function groupAt(view: View, args: Args): Group {
 
 function pending(view: View, args: Args): Reply {
   if (args.count === 3) return pendingSummary(groupAt(view, args));
+  const query = pendingQuery(args);
+  return pendingEntries(view, groupAt(view, args), query).entries;
+}
+
+function isLongPending(view: View, args: Args): boolean {
+  if (args.count === 3) return false;
+  const { count, minIdleMs } = pendingQuery(args);
+  return (count > SLICED_FROM || minIdleMs > 0) && groupAt(view, args).pending > SLICED_FROM;
+}
+
+function pendingSliced(view: View, args: Args, context: Context): Sliced<Reply> {
+  return readSnapshot(view, rowAt(view, args, 1), function* (elements) {
+    const query = pendingQuery(args);
+    const group = (yield* whenLoaded(() => Group.find(new Stream(elements), args.at(2)))) as Group;
+    const replies = new ReplyRows(view, context);
+    let { count } = query;
+    for (let next: StreamId | undefined = query.first; next !== undefined && count > 0;) {
+      const rest: PendingQuery = { ...query, first: next, count };
+      const page = yield* whenLoaded(() => pendingEntries(view, group, rest, PAGE_ENTRIES));
+      ({ next } = page);
+      count -= page.entries.length;
+      yield* replies.addAll(page.entries);
+      if (next !== undefined) yield undefined;
+    }
+    return replies.finish();
+  });
+}
+
+function pendingQuery(args: Args): PendingQuery {
   if (args.count < 6 || args.count > 9) throw syntaxError();
   let at = 3;
   let minIdleMs = 0;
@@ -110,9 +163,8 @@ function pending(view: View, args: Args): Reply {
   const count = Math.max(clampedIntegerOf(args, at + 2), 0);
   const first = intervalStartAt(args, at);
   const last = intervalEndAt(args, at + 1);
-  const group = groupAt(view, args);
   const ofConsumer = at + 3 < args.count ? args.at(at + 3) : undefined;
-  return pendingEntries(view, group, { first, last, count, minIdleMs, ofConsumer });
+  return { first, last, count, minIdleMs, ofConsumer };
 }
 
 function pendingSummary(group: Group): Reply {
@@ -142,27 +194,37 @@ interface PendingQuery {
   readonly ofConsumer: Uint8Array | undefined;
 }
 
-function pendingEntries(view: View, group: Group, query: PendingQuery): Reply {
+/** Looks at up to `looks` entries. `next` is set if it has stopped for that reason. */
+function pendingEntries(
+  view: View,
+  group: Group,
+  query: PendingQuery,
+  looks = Infinity,
+): { entries: Reply[]; next: StreamId | undefined } {
   const { first, last, count, minIdleMs, ofConsumer } = query;
-  const entries: Reply[] = [];
-  if (count === 0 || compareBytes(first, last) > 0) return entries;
+  const page = { entries: [] as Reply[], next: undefined as StreamId | undefined };
+  const { entries } = page;
+  if (count === 0 || compareBytes(first, last) > 0) return page;
+  let left = looks;
   const show = (id: StreamId, { consumer, deliveredMs, deliveries }: Pending): boolean => {
+    if (left-- === 0) {
+      page.next = id;
+      return false;
+    }
     const idleMs = Math.max(view.nowMs - deliveredMs, 0);
     if (isNacked(consumer)) entries.push([textOfId(id), '', -1, shownDeliveries(deliveries)]);
     else if (idleMs >= minIdleMs) entries.push([textOfId(id), consumer, idleMs, shownDeliveries(deliveries)]);
     return entries.length < count;
   };
-  if (ofConsumer === undefined) {
-    group.eachPending(first, last, show);
-    return entries;
+  if (ofConsumer === undefined) group.eachPending(first, last, show);
+  else if (group.consumer(ofConsumer) !== undefined) {
+    group.eachPendingOf(ofConsumer, first, (id) => {
+      if (compareBytes(id, last) > 0) return false;
+      const known = group.pendingAt(id);
+      return known === undefined || show(id, known);
+    });
   }
-  if (group.consumer(ofConsumer) === undefined) return entries;
-  group.eachPendingOf(ofConsumer, first, (id) => {
-    if (compareBytes(id, last) > 0) return false;
-    const known = group.pendingAt(id);
-    return known === undefined || show(id, known);
-  });
-  return entries;
+  return page;
 }
 
 interface ClaimOptions {
@@ -272,24 +334,91 @@ function claimIdle(view: View, args: Args, context: Context): Reply {
   }
   const group = groupAt(view, args);
   const options: ClaimOptions = { minIdleMs, deliveredMs: view.nowMs, deliveries: undefined, force: false, justId };
-  if (reportsAtLeast(context, 7, 2)) group.seenConsumer(args.at(3), view.nowMs);
+  const pass = (from: StreamId, limits: ClaimLimits): Claimed => {
+    const present = groupAt(view, args);
+    if (reportsAtLeast(context, 7, 2)) present.seenConsumer(args.at(3), view.nowMs);
+    return claimFrom(view, present, args.at(3), { ...options, ...limits, from });
+  };
+  const limits = { count, looks: count * LOOKED_AT_FACTOR };
+  const isLong = (): boolean => isLongClaim(view, group, { ...options, ...limits, from: first });
+  const replies = (): ReplyRows => new ReplyRows(view, context);
+  const drafted = draftOf(view, rowAt(view, args, 1), isLong, (draft) =>
+    claimInSteps(draft, first, limits, { pass, replies }),
+  );
+  if (drafted !== undefined) return drafted();
+  const { next, claimed, deleted } = pass(first, limits);
+  return [textOfId(next ?? LEAST_ID), claimed, deleted];
+}
+
+/** XAUTOCLAIM ends when it has claimed or dropped `count` entries, or has looked at `looks`. */
+interface ClaimLimits {
+  readonly count: number;
+  readonly looks: number;
+}
+
+type ClaimPass = ClaimOptions & ClaimLimits & { readonly from: StreamId };
+
+interface Claimed {
+  /** Undefined if it has reached the last pending entry. */
+  readonly next: StreamId | undefined;
+  readonly claimed: Reply[];
+  readonly deleted: Reply[];
+}
+
+function claimFrom(view: View, group: Group, name: Uint8Array, pass: ClaimPass): Claimed {
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
-  let next = '0-0';
-  let looks = count * LOOKED_AT_FACTOR;
-  group.eachPending(first, GREATEST_ID, (id, before) => {
-    if (looks === 0 || claimed.length + deleted.length >= count) {
-      next = textOfId(id);
+  let next: StreamId | undefined;
+  let { looks } = pass;
+  group.eachPending(pass.from, GREATEST_ID, (id, before) => {
+    if (looks === 0 || claimed.length + deleted.length >= pass.count) {
+      next = id;
       return false;
     }
     looks--;
-    const reply = claimOne(view, group, id, args.at(3), options, before);
+    const reply = claimOne(view, group, id, name, pass, before);
     if (reply === null) deleted.push(textOfId(id));
     else if (reply !== undefined) claimed.push(reply);
     return true;
   });
   group.save();
-  return [next, claimed, deleted];
+  return { next, claimed, deleted };
+}
+
+/** Whether it would claim too many entries for one tick, or look at far too many. Throws `Miss`. */
+function isLongClaim(view: View, group: Group, { from, count, minIdleMs }: ClaimPass): boolean {
+  const most = mostPending(view, group.stream);
+  if (Math.min(count, group.pending) <= most) return false;
+  let left = most * LOOKED_AT_FACTOR;
+  group.eachPending(from, GREATEST_ID, (_id, { deliveredMs }) => {
+    left -= view.nowMs - deliveredMs >= minIdleMs ? LOOKED_AT_FACTOR : 1;
+    return left >= 0;
+  });
+  return left < 0;
+}
+
+function* claimInSteps(
+  draft: Draft,
+  first: StreamId,
+  limits: ClaimLimits,
+  { pass, replies }: { pass(from: StreamId, limits: ClaimLimits): Claimed; replies(): ReplyRows },
+): Sliced<Reply> {
+  const [claimed, deleted] = [replies(), replies()];
+  let { count, looks } = limits;
+  let next: StreamId | undefined = first;
+  while (next !== undefined && count > 0 && looks > 0) {
+    const from: StreamId = next;
+    const step: Claimed & { looks: number } = yield* draft.step((most) => {
+      const own = { count, looks: Math.min(most, looks) };
+      return { ...own, ...pass(from, own) };
+    });
+    ({ next } = step);
+    count -= step.claimed.length + step.deleted.length;
+    looks -= step.looks;
+    yield* claimed.addAll(step.claimed);
+    yield* deleted.addAll(step.deleted);
+  }
+  return [textOfId(next ?? LEAST_ID), claimed.finish(), deleted.finish()];
 }
 
 /** What each mode of XNACK makes of an entry's delivery counter. */

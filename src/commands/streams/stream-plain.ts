@@ -5,7 +5,7 @@ import { compareBytes } from '../../util/bytes.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import type { Args } from '../args.ts';
-import { eachSliced, isLarge, lastingElementsAt, SLICED_FROM, typedRowAt } from '../collections/collection-row.ts';
+import { isLarge, lastingElementsAt, SLICED_FROM, typedRowAt } from '../collections/collection-row.ts';
 import type { Command, Context } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
 import { clampedIntegerOf } from '../number.ts';
@@ -40,10 +40,16 @@ import {
 } from './stream-row.ts';
 import { producersOf } from './stream-idempotent.ts';
 import { contentIdOf } from './stream-producers.ts';
-import { type AddOptions, addOrTrimOptions, trim, trimInTicks, trims } from './stream-trim.ts';
+import { type AddOptions, addOrTrimOptions, trim, trimInTicks, trims, trimsMany } from './stream-trim.ts';
 import { each } from '../events.ts';
 import { addsEntry } from './stream-events.ts';
 import { TRIM } from '../syntax-words.ts';
+import { from, inSteps } from '../collections/in-steps.ts';
+import { ReplyRows } from '../reply-rows.ts';
+import { ofIds } from './stream-steps.ts';
+import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { eachStepSliced } from '../collections/collection-steps.ts';
 
 export const plainStreamCommands: readonly Command[] = [
   streamCommand({
@@ -56,6 +62,7 @@ export const plainStreamCommands: readonly Command[] = [
     flags: ['write', 'denyoom', 'fast'],
     access: 'update',
     doc: streamDoc('Adds an entry to a stream, and may trim it.', '5.0.0', 'O(1), and O(N) for N trimmed entries'),
+    spansTicks: true,
     run: add,
   }),
   streamCommand({
@@ -77,7 +84,7 @@ export const plainStreamCommands: readonly Command[] = [
     doc: streamDoc('Returns the entries with ids in an interval.', '5.0.0', 'O(N) for N entries'),
     run: (view, args) => range(view, args, false),
     isLong: isLongRange,
-    runSliced: (view, args) => rangeSliced(view, args, false),
+    runSliced: (view, args, context) => rangeSliced(view, args, context, false),
   }),
   streamCommand({
     name: 'xrevrange',
@@ -88,7 +95,7 @@ export const plainStreamCommands: readonly Command[] = [
     doc: streamDoc('Returns the entries with ids in an interval, in reverse order.', '5.0.0', 'O(N) for N entries'),
     run: (view, args) => range(view, args, true),
     isLong: isLongRange,
-    runSliced: (view, args) => rangeSliced(view, args, true),
+    runSliced: (view, args, context) => rangeSliced(view, args, context, true),
   }),
   streamCommand({
     name: 'xdel',
@@ -99,7 +106,7 @@ export const plainStreamCommands: readonly Command[] = [
     flags: ['write', 'fast'],
     access: 'update',
     doc: streamDoc('Deletes entries by their ids.', '5.0.0', 'O(N) for N ids'),
-    run: remove,
+    ...inSteps(ofIds('sum', from(2)), remove),
   }),
   streamCommand({
     name: 'xtrim',
@@ -141,7 +148,16 @@ function add(view: View, args: Args, context: Context): Reply {
   }
   if (options.noMakeStream && !typedRowAt(view, args, 1, rowType.STREAM).live) return null;
   if (options.idempotent !== undefined) return addOnce(view, args, context, options, options.idempotent);
+  if (view.maySpanTicks && trims(options)) trimManyFirst(view, args, options);
   return textOfId(append(view, args, streamToFill(view, args), options));
+}
+
+/** A long change must begin before anything is staged. Little is then left to trim after the new entry. */
+function trimManyFirst(view: View, args: Args, options: AddOptions): void {
+  const row = typedRowAt(view, args, 1, rowType.STREAM);
+  if (!row.live || !trimsMany(view, row, options)) return;
+  idToAdd(view, new Stream(view.elements(row)), options);
+  trimInTicks(view, row, options);
 }
 
 /** XADD with IDMP or IDMPAUTO. */
@@ -177,16 +193,21 @@ function addOnce(
 
 /** Adds the entry of an XADD, trims the stream, and returns the entry's id. */
 function append(view: View, args: Args, stream: Stream, options: AddOptions): StreamId {
-  const { wanted, end } = options;
-  if (compareBytes(stream.lastId, GREATEST_ID) === 0) {
+  const id = idToAdd(view, stream, options);
+  stream.append(id, entryOfWords(args, options.end, args.count));
+  if (trims(options)) trim(stream, options);
+  return id;
+}
+
+/** Throws `CommandError`. */
+function idToAdd(view: View, { lastId }: Stream, { wanted }: AddOptions): StreamId {
+  if (compareBytes(lastId, GREATEST_ID) === 0) {
     throw new CommandError('ERR The stream has exhausted the last possible ID, unable to add more items');
   }
-  const id = newId(stream.lastId, wanted, view.nowMs);
-  if (id === undefined || compareBytes(id, stream.lastId) <= 0) {
+  const id = newId(lastId, wanted, view.nowMs);
+  if (id === undefined || compareBytes(id, lastId) <= 0) {
     throw new CommandError('ERR The ID specified in XADD is equal or smaller than the target stream top item');
   }
-  stream.append(id, entryOfWords(args, end, args.count));
-  if (trims(options)) trim(stream, options);
   return id;
 }
 
@@ -250,19 +271,27 @@ function isLongRange(view: View, args: Args): boolean {
   return isLarge(view, args, 1, rowType.STREAM);
 }
 
-function* rangeSliced(view: View, args: Args, reverse: boolean): Sliced<Reply> {
+function* rangeSliced(view: View, args: Args, context: Context, reverse: boolean): Sliced<Reply> {
   const { first, last, count } = intervalOf(args, reverse);
   const elements = lastingElementsAt(view, args, 1, rowType.STREAM);
   if (elements === undefined) return [];
   if (count === 0) return NULL_ARRAY;
   const stream = new Stream(elements);
-  const entries: Reply[] = [];
-  if (compareBytes(first, last) > 0) return entries;
-  yield* eachSliced(stream.elements, stream.range(first, last, reverse), (id, entry) => {
-    entries.push(entryReply(id, entry));
-    return entries.length !== count;
+  const entries = new ReplyRows(view, context);
+  if (compareBytes(first, last) <= 0)
+    yield* entriesSliced(elements.walk(ELEMENT, stream.range(first, last, reverse)), count ?? Infinity, entries);
+  return entries.finish();
+}
+
+/** Adds up to `most` entries of a scan to a reply, closes the scan, and returns their number. */
+export function* entriesSliced(steps: ElementSteps, most: number, entries: ReplyRows): Sliced<number> {
+  let count = 0;
+  yield* eachStepSliced(steps, (id, entry) => {
+    entries.add(entryReply(id, entry));
+    if (++count === most) return false;
+    return entries.isDue ? entries.rest() : true;
   });
-  return entries;
+  return count;
 }
 
 function remove(view: View, args: Args): Reply {

@@ -11,14 +11,23 @@ import { CommandError } from '../errors.ts';
 import { clampedIntegerOf, clampToSafe, parseInt64 } from '../number.ts';
 import { optionName, syntaxError } from '../options.ts';
 import { EntriesReply, NULL_ARRAY, type Reply } from '../reply.ts';
-import { claimable, claimableInMs } from './stream-claimable.ts';
+import { claimable, claimableInMs, claimableInSteps } from './stream-claimable.ts';
 import { oneMoreDelivery, shownDeliveries } from './stream-deliveries.ts';
-import { Group, hasGaps, entriesUpTo, isBeforeFirst } from './stream-group.ts';
+import { Group, hasGaps, entriesUpTo, isBeforeFirst, type Pending, type PendingEntry } from './stream-group.ts';
 import { GREATEST_ID, idAfter, idAt, idBefore, LEAST_ID, type StreamId, textOfId } from './stream-id.ts';
-import { entriesBetween, entryReply } from './stream-plain.ts';
-import { quoted, type Stream, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
+import { entriesBetween, entriesSliced, entryReply } from './stream-plain.ts';
+import { quoted, Stream, streamAt, streamCommand, streamDoc, unseen } from './stream-row.ts';
 import { namesConsumer } from './stream-events.ts';
 import { reportsAtLeast } from '../reported-version.ts';
+import { type Draft, draftOf, type Install } from '../../keyspace/cells/draft.ts';
+import { ELEMENT } from '../../keyspace/cells/elements.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import type { Row } from '../../keyspace/rows/row.ts';
+import { lastingElementsAt, SLICED_FROM } from '../collections/collection-row.ts';
+import { rowAt } from '../key-row.ts';
+import { ReplyRows } from '../reply-rows.ts';
+import type { Sliced } from '../sliced.ts';
+import { mostPending } from './stream-steps.ts';
 
 /** The options before STREAMS, and the position of the keys. */
 export interface ReadOptions {
@@ -63,6 +72,8 @@ export const readStreamCommands: readonly Command[] = [
     categories: ['stream', 'blocking'],
     doc: streamDoc('Returns the entries after given ids from one or more streams.', '5.0.0', 'O(N) for N entries'),
     run: read,
+    isLong: isLongRead,
+    runSliced: readSliced,
   }),
   streamCommand({
     name: 'xreadgroup',
@@ -76,6 +87,7 @@ export const readStreamCommands: readonly Command[] = [
     access: 'transaction',
     categories: ['stream', 'blocking'],
     doc: streamDoc('Delivers entries of several streams to a consumer of a group.', '5.0.0', 'O(N) for N entries'),
+    spansTicks: true,
     ...unseen(read),
   }),
 ];
@@ -83,9 +95,145 @@ export const readStreamCommands: readonly Command[] = [
 /** Reads once, without waiting. */
 function read(view: View, args: Args, context: Context): Reply {
   const options = readOptions(args);
-  const reply = readStreams(view, args, options, startsOf(view, args, options));
-  if (options.group !== undefined && reportsAtLeast(context, 7, 2)) recordAttempt(view, args, options, options.group);
+  const starts = startsOf(view, args, options);
+  const drafts = options.group === undefined ? NO_DRAFTS : draftsOf(view, args, context, { options, starts });
+  const reply = readStreams(view, args, options, starts, drafts);
+  if (options.group !== undefined && drafts.size === 0 && reportsAtLeast(context, 7, 2))
+    recordAttempt(view, args, options, options.group);
   return reply ?? NULL_ARRAY;
+}
+
+/** Whether XREAD would return many entries. One with BLOCK then does not wait either. Throws `Miss`, `CommandError`. */
+function isLongRead(view: View, args: Args): boolean {
+  const options = readOptions(args);
+  if (options.count <= SLICED_FROM) return false;
+  return startsOf(view, args, options).some((start, n) =>
+    hasMoreAfter(streamAt(view, args, options.keysAt + n), start as StreamId, SLICED_FROM),
+  );
+}
+
+/** Whether more than `most` entries follow an id. Throws `Miss`. */
+function hasMoreAfter(stream: Stream | undefined, id: StreamId, most: number): boolean {
+  const first = idAfter(id);
+  if (stream === undefined || stream.length <= most || first === undefined || compareBytes(id, stream.lastId) >= 0)
+    return false;
+  let left = most;
+  stream.each(first, GREATEST_ID, () => --left >= 0);
+  return left < 0;
+}
+
+function* readSliced(view: View, args: Args, context: Context): Sliced<Reply> {
+  const options = readOptions(args);
+  const { keysAt, count } = options;
+  // All scans are opened in the first slice, so that they show one moment.
+  const scans = startsOf(view, args, options).map((start, n) => {
+    const elements = lastingElementsAt(view, args, keysAt + n, rowType.STREAM);
+    const first = idAfter(start as StreamId);
+    return elements && first && elements.walk(ELEMENT, new Stream(elements).range(first, GREATEST_ID));
+  });
+  const streams: [Reply, Reply][] = [];
+  try {
+    for (const [n, steps] of scans.entries()) {
+      const entries = new ReplyRows(view, context);
+      if (steps !== undefined && (yield* entriesSliced(steps, count, entries)) > 0)
+        streams.push([copyOf(args.at(keysAt + n)), entries.finish()]);
+    }
+  } finally {
+    for (const steps of scans) steps?.close();
+  }
+  return streams.length === 0 ? NULL_ARRAY : new EntriesReply(streams);
+}
+
+/** The streams of an XREADGROUP that are read in steps, by their numbers. */
+type Drafts = ReadonlyMap<number, Install<Reply | undefined>>;
+
+const NO_DRAFTS: Drafts = new Map();
+
+/** It asks for all drafts before anything is staged. Throws `LongChange`, `Miss`. */
+function draftsOf(
+  view: View,
+  args: Args,
+  context: Context,
+  { options, starts }: { options: ReadOptions; starts: readonly ReadStart[] },
+): Drafts {
+  const { keysAt, count, claimIdleMs } = options;
+  const { nameAt, consumerAt } = options.group as NonNullable<ReadOptions['group']>;
+  if (!view.maySpanTicks) return NO_DRAFTS;
+  const drafts = new Map<number, Install<Reply | undefined>>();
+  const seen = new Set<Row>();
+  for (const [n, start] of starts.entries()) {
+    const row = rowAt(view, args, keysAt + n);
+    const stream = streamAt(view, args, keysAt + n) as Stream;
+    const most = mostPending(view, stream);
+    if (count <= most || seen.has(row)) continue;
+    seen.add(row);
+    const groupNow = (): Group => groupOf(args, keysAt + n, streamAt(view, args, keysAt + n), nameAt);
+    const isLong = (): boolean =>
+      start === undefined
+        ? hasMoreAfter(stream, groupNow().lastId, most) ||
+          (claimIdleMs !== undefined && hasMoreDue(groupNow(), view.nowMs - claimIdleMs, most))
+        : groupNow().pendingIdsOf(args.at(consumerAt), start, most + 2).length > most + 1;
+    const install = draftOf(view, row, isLong, (draft) =>
+      readInSteps(draft, view, groupNow, {
+        options,
+        start,
+        name: args.at(consumerAt),
+        entries: new ReplyRows(view, context),
+      }),
+    );
+    if (install !== undefined) drafts.set(n, install);
+  }
+  return drafts;
+}
+
+/** Whether more than `most` pending entries were delivered up to this time. Throws `Miss`. */
+function hasMoreDue(group: Group, untilMs: number, most: number): boolean {
+  if (group.pending <= most || group.oldestDeliveryMs > untilMs) return false;
+  let left = most;
+  group.eachPending(LEAST_ID, GREATEST_ID, (_id, { deliveredMs }) => deliveredMs > untilMs || --left >= 0);
+  return left < 0;
+}
+
+function* readInSteps(
+  draft: Draft,
+  view: View,
+  groupNow: () => Group,
+  { options, start, name, entries }: { options: ReadOptions; start: ReadStart; name: Uint8Array; entries: ReplyRows },
+): Sliced<Reply | undefined> {
+  let left = options.count;
+  const { claimIdleMs } = options;
+  const due =
+    start === undefined && claimIdleMs !== undefined
+      ? yield* claimableInSteps(draft, groupNow, view.nowMs, claimIdleMs)
+      : [];
+  for (let at = 0; at < due.length && left > 0;) {
+    const step = yield* draft.step((items) => {
+      const group = groupNow();
+      const ids = due.slice(at, at + Math.min(items, left));
+      const kept = ids.filter((id) => group.stream.entry(id) !== undefined);
+      const found = kept.map((id) => claimOne(view, group, name, { id, ...(group.pendingAt(id) as Pending) }));
+      if (found.length > 0) group.save();
+      return { found, passed: ids.length };
+    });
+    yield* entries.addAll(step.found);
+    at += step.passed;
+    left -= step.found.length;
+  }
+  for (let after = start; left > 0;) {
+    const from = after;
+    const step = yield* draft.step((items) => {
+      const group = groupNow();
+      const most = Math.min(items, left);
+      const ids = from && pendingAfter(group, name, from, most);
+      const found = ids === undefined ? deliver(view, group, name, most, options) : history(view, group, name, ids);
+      group.save();
+      return { found, isLast: found.length < most, lastId: ids?.at(-1) };
+    });
+    yield* entries.addAll(step.found);
+    left = step.isLast ? 0 : left - step.found.length;
+    after = step.lastId;
+  }
+  return entries.count === 0 && start === undefined ? undefined : entries.finish();
 }
 
 /** A poll that finds nothing is recorded at most this often, since that is a write. */
@@ -221,7 +369,13 @@ function groupOf(args: Args, i: number, stream: Stream | undefined, groupAt: num
 }
 
 /** The entries to read from the streams. Returns undefined if there are none. Throws `Miss`, `CommandError`. */
-function readStreams(view: View, args: Args, options: ReadOptions, starts: readonly ReadStart[]): Reply | undefined {
+function readStreams(
+  view: View,
+  args: Args,
+  options: ReadOptions,
+  starts: readonly ReadStart[],
+  drafts: Drafts,
+): Reply | undefined {
   const { group, keysAt, keyCount } = options;
   const streams: [Reply, Reply][] = [];
   for (let n = 0; n < keyCount; n++) {
@@ -231,7 +385,7 @@ function readStreams(view: View, args: Args, options: ReadOptions, starts: reado
     const entries =
       group === undefined
         ? behind(stream, start as StreamId, options.count)
-        : ofGroup(view, args, groupOf(args, at, stream, group.nameAt), start, options);
+        : (drafts.get(n)?.() ?? ofGroup(view, args, groupOf(args, at, stream, group.nameAt), start, options));
     if (entries !== undefined) streams.push([copyOf(args.at(at)), entries]);
   }
   return streams.length === 0 ? undefined : new EntriesReply(streams);
@@ -254,23 +408,22 @@ function ofGroup(view: View, args: Args, group: Group, start: ReadStart, options
     group.save();
     return entries;
   }
-  const consumer = group.seenConsumer(name, view.nowMs);
-  const entries = history(view, group, consumer, idAfter(start), options.count);
+  const entries = history(view, group, name, pendingAfter(group, name, start, options.count));
   group.save();
   return entries;
 }
 
-type SeenConsumer = ReturnType<Group['seenConsumer']>;
-
 /** Delivers the pending entries that CLAIM asks for, each with its idle time and its earlier deliveries. */
 function claim(view: View, group: Group, name: Uint8Array, { count, claimIdleMs }: ReadOptions): Reply[] {
   if (claimIdleMs === undefined) return [];
-  return claimable(group, view.nowMs, claimIdleMs, count).map((pending) => {
-    const { id, deliveredMs, deliveries } = pending;
-    const shown = entryReply(id, group.stream.entry(id) as Uint8Array);
-    group.assign(id, group.activeConsumer(name, view.nowMs), view.nowMs, oneMoreDelivery(deliveries), pending);
-    return [...shown, Math.max(view.nowMs - deliveredMs, 0), shownDeliveries(deliveries)];
-  });
+  return claimable(group, view.nowMs, claimIdleMs, count).map((pending) => claimOne(view, group, name, pending));
+}
+
+function claimOne(view: View, group: Group, name: Uint8Array, pending: PendingEntry): Reply {
+  const { id, deliveredMs, deliveries } = pending;
+  const shown = entryReply(id, group.stream.entry(id) as Uint8Array);
+  group.assign(id, group.activeConsumer(name, view.nowMs), view.nowMs, oneMoreDelivery(deliveries), pending);
+  return [...shown, Math.max(view.nowMs - deliveredMs, 0), shownDeliveries(deliveries)];
 }
 
 /** Delivers up to `count` entries that the group has not delivered yet. */
@@ -305,16 +458,15 @@ function moveOn(group: Group, id: StreamId): void {
   group.lastId = id;
 }
 
-/** The entries that are pending for a consumer, again. */
-function history(
-  view: View,
-  group: Group,
-  consumer: SeenConsumer,
-  first: StreamId | undefined,
-  count: number,
-): Reply[] {
-  if (first === undefined) return [];
-  return group.pendingIdsOf(consumer.name, first, count).map((id) => {
+function pendingAfter(group: Group, name: Uint8Array, id: StreamId, count: number): StreamId[] {
+  const first = idAfter(id);
+  return first === undefined ? [] : group.pendingIdsOf(name, first, count);
+}
+
+/** Delivers entries that are pending for a consumer again. */
+function history(view: View, group: Group, name: Uint8Array, ids: readonly StreamId[]): Reply[] {
+  const consumer = group.seenConsumer(name, view.nowMs);
+  return ids.map((id) => {
     const entry = group.stream.entry(id);
     if (entry === undefined) return [textOfId(id), NULL_ARRAY];
     const before = group.pendingAt(id);

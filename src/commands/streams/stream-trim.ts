@@ -22,6 +22,8 @@ import { type DeletionPolicy, forget, isNeeded, policyOf } from './stream-deleti
 import { Group } from './stream-group.ts';
 import type { Sliced } from '../sliced.ts';
 import { Stream } from './stream-row.ts';
+import { type Draft, draftOf } from '../../keyspace/cells/draft.ts';
+import { mostPending } from './stream-steps.ts';
 
 /** Redis's default of stream-node-max-entries. */
 const NODE_ENTRIES = 100;
@@ -155,6 +157,14 @@ export function trim(stream: Stream, options: TrimOptions): number {
   return old.length;
 }
 
+/** Whether an exact trim of a live row would go through too many entries for one tick. Throws `Miss`. */
+export function trimsMany(view: View, row: Row, { approximate, maxLength = 0, minId }: TrimOptions): boolean {
+  const most = view.keyspace.mostAtOnce;
+  const elements = view.elements(row);
+  if (approximate || elements.count - maxLength <= most) return false;
+  return minId === undefined || firstIds(new Stream(elements), most + 1, minId).length > most;
+}
+
 /** The entries to delete from the beginning of a stream. */
 interface Surplus {
   readonly count: number;
@@ -168,6 +178,7 @@ interface Surplus {
  */
 export function trimInTicks(view: View, row: Row, options: TrimOptions): number {
   const stream = new Stream(view.elements(row));
+  if (options.policy !== 'KEEPREF') return trimReferencedInTicks(view, row, options);
   const made = view.made(row);
   if (made !== undefined) {
     // The result of `surplusOf`.
@@ -176,11 +187,10 @@ export function trimInTicks(view: View, row: Row, options: TrimOptions): number 
     else if (count > 0) stream.dropFirst(firstIds(stream, count));
     return count;
   }
-  const { policy, limit, approximate } = options;
+  const { limit, approximate } = options;
   // With a limit there is not much to search.
   const isShort = approximate && limit > 0 && limit <= DEFAULT_LIMIT;
-  if (!view.maySpanTicks || policy !== 'KEEPREF' || isShort || stream.length <= LOOKED_THROUGH)
-    return trim(stream, options);
+  if (!view.maySpanTicks || isShort || stream.length <= LOOKED_THROUGH) return trim(stream, options);
   throw new LongChange(row, () => surplusOf(view.lastingElements(row), options));
 }
 
@@ -247,19 +257,60 @@ function trimReferenced(stream: Stream, options: TrimOptions): number {
       if (!isNeeded(groups, id)) ids.push(id);
     }
   }
+  removeAll(stream, groups, ids, policy);
+  return ids.length;
+}
+
+function trimReferencedInTicks(view: View, row: Row, options: TrimOptions): number {
+  const stream = new Stream(view.elements(row));
+  const surplus = stream.length - (options.maxLength ?? 0);
+  const most = mostPending(view, stream);
+  const isLong = (): boolean =>
+    !options.approximate && surplus > most && firstIds(stream, most + 1, options.minId).length > most;
+  return (
+    draftOf(view, row, isLong, (draft) =>
+      trimInSteps(draft, () => new Stream(view.elements(row)), surplus, options),
+    )?.() ?? trim(stream, options)
+  );
+}
+
+function* trimInSteps(
+  draft: Draft,
+  streamNow: () => Stream,
+  surplus: number,
+  { minId, policy }: TrimOptions,
+): Sliced<number> {
+  let count = 0;
+  for (let next: StreamId | undefined = LEAST_ID; next !== undefined && count < surplus;) {
+    const from: StreamId = next;
+    const step: { removed: number; next: StreamId | undefined } = yield* draft.step((items) => {
+      const stream = streamNow();
+      const most = Math.min(items, surplus - count);
+      const ids = firstIds(stream, most + 1, minId, from);
+      const groups = Group.all(stream);
+      const removed = ids.slice(0, most).filter((id) => policy === 'DELREF' || !isNeeded(groups, id));
+      removeAll(stream, groups, removed, policy);
+      return { removed: removed.length, next: ids[most] };
+    });
+    count += step.removed;
+    ({ next } = step);
+  }
+  return count;
+}
+
+function removeAll(stream: Stream, groups: readonly Group[], ids: readonly StreamId[], policy: DeletionPolicy): void {
   for (const id of ids) {
     if (policy === 'DELREF') forget(groups, id);
     stream.remove(id);
   }
   for (const group of groups) group.saveReleases();
-  return ids.length;
 }
 
 /** Up to `most` first ids, only those before `minId` if it is given. */
-function firstIds(stream: Stream, most: number, minId?: StreamId): StreamId[] {
+function firstIds(stream: Stream, most: number, minId?: StreamId, from = LEAST_ID): StreamId[] {
   const ids: StreamId[] = [];
   if (most <= 0 || stream.length === 0) return ids;
-  stream.each(LEAST_ID, GREATEST_ID, (id) => {
+  stream.each(from, GREATEST_ID, (id) => {
     if (minId !== undefined && compareBytes(id, minId) >= 0) return false;
     ids.push(copyOf(id));
     return ids.length < most;

@@ -42,6 +42,7 @@ export const multiStringCommands: readonly Command[] = [
     keys: { first: 1, last: -1, step: 1 },
     access: 'read',
     doc: stringDoc('Returns the strings at several keys.', '1.0.0', 'O(N) for N keys'),
+    byKey: 'each',
     run: getMany,
   }),
   stringCommand({
@@ -56,6 +57,7 @@ export const multiStringCommands: readonly Command[] = [
     access: 'transaction',
     eachPairAs: 'set',
     doc: stringDoc('Sets several keys to strings, all at once.', '1.0.1', 'O(N) for N keys'),
+    byKey: 'last',
     run: setMany,
   }),
   stringCommand({

@@ -32,7 +32,8 @@ export function partReply(view: View, row: Row, start: number, end: number): Rep
  * that may be long too, so that it reads that only once. Throws `Miss` and `LongChange`.
  */
 export function writeAhead(view: View, row: Row, value: Bytes): CellsAhead | undefined {
-  if (!view.maySpanTicks || !isLong(view, value.length) || !view.mayHavePieces(row)) return undefined;
+  // In a cluster the upload cuts the pieces from the argument itself (keyspace/state/given-view.ts).
+  if (!view.maySpanTicks || view.isGiven || !isLong(view, value.length) || !view.mayHavePieces(row)) return undefined;
   const made = view.made(row);
   if (made !== undefined) return made.cells;
   throw new LongChange(row, (cells) => written(value, new PiecesAhead(cells, view.keyspace.pieceSizes.pieceBytes)));

@@ -4,6 +4,8 @@ import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { Reply } from '../../commands/reply.ts';
 import { inOneGo } from '../../commands/sliced.ts';
+import { LongChange } from '../../keyspace/cells/long-change.ts';
+import type { LongCall } from '../../keyspace/cells/long-host.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import { headText } from '../../keyspace/rows/seen-rows.ts';
@@ -70,7 +72,7 @@ export class Collector {
     const before = notify.isActive ? notify.mark(view) : undefined;
     let reply: Reply | Promise<Reply>;
     try {
-      reply = callHandler(view, command, args, context);
+      reply = callOnRows(view, command, args, context);
     } catch (thrown) {
       if (thrown instanceof CommandError) this.collect(view, command, args, before);
       throw thrown;
@@ -90,6 +92,30 @@ export function countLookups(run: Run, { uses }: View, { access, tellsMisses, ma
   if (access === 'read' ? marksClient === true : tellsMisses !== true) return;
   run.hits += uses.hits;
   run.misses += uses.misses;
+}
+
+/** Like `callHandler`, but leaves a long command to the view's `LongHost`. */
+function callOnRows(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
+  const { long } = view;
+  view.maySpanTicks = command.spansTicks === true && long !== undefined && !view.hasLinkedRow;
+  if (command.isLong !== undefined && long?.takeRead !== undefined && command.isLong(view, args))
+    long.takeRead(view, (command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
+  if (!view.maySpanTicks) return callHandler(view, command, args, context);
+  view.args = args;
+  try {
+    return callHandler(view, command, args, context);
+  } catch (thrown) {
+    if (!(thrown instanceof LongChange)) throw thrown;
+    if (!view.hasLinkedRow) long?.take(view, thrown, () => longCall(command, args.copy(), context));
+    view.maySpanTicks = false;
+    return callHandler(view, command, args, context);
+  } finally {
+    view.args = undefined;
+  }
+}
+
+function longCall(command: AnyCommand, args: Args, context: ClientContext): LongCall<View> {
+  return { args, run: (view) => void callHandler(view, command, args, context) };
 }
 
 function callHandler(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {

@@ -33,6 +33,9 @@ export interface HotKey {
 /** Commands looked at until one of one more is left out. */
 const THINNING = 16;
 
+/** Of a command with more keys, only about so many are counted. */
+const MAX_COUNTED_KEYS = 1_000;
+
 interface Counted {
   /** Each use counts as much as the commands that it represents on average. */
   readonly keys: TopKeys;
@@ -69,7 +72,9 @@ export class KeyWindow {
     window.expected += averageStep;
     window.commands += this.step;
     this.next();
-    for (const i of keyIndexes(command, args)) window.keys.add(database, args.at(i), averageStep);
+    const keys = keyIndexes(command, args);
+    const stride = Math.ceil(keys.length / MAX_COUNTED_KEYS);
+    for (let i = 0; i < keys.length; i += stride) window.keys.add(database, args.at(keys[i] as number), averageStep);
   }
 
   /** Returns the hottest keys of the last full window, hottest first. */

@@ -119,11 +119,11 @@ export class NotifyFeed {
           typeBefore: known.type,
           lostFields: row.lostFields ?? NONE,
           affectedFields: row.affectedFields ?? NONE,
-          changes: staged.slice(known.staged),
+          changes: row.changesAhead ?? staged.slice(known.staged),
           hasDropped: dropped.length > 0 && dropped.at(-1) !== known.lastDropped,
         });
         row.isExpiryNoted = true;
-        row.lostFields = row.affectedFields = undefined;
+        row.lostFields = row.affectedFields = row.changesAhead = undefined;
       }
       if (!wasLive) this.collectMiss(run, view, command, row);
     }

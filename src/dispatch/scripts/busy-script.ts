@@ -46,6 +46,7 @@ export class BusyScript {
   private resting: Resting | undefined = undefined;
   private args: Args | undefined = undefined;
   private startUs = 0;
+  private isPlain = false;
   /** The error with which the script must end, whatever it has written. */
   private ending: string | undefined = undefined;
   private waiters: (() => void)[] = [];
@@ -57,6 +58,10 @@ export class BusyScript {
   }
 
   get isOn(): boolean {
+    return this.resting !== undefined || this.isPlain;
+  }
+
+  get hasScript(): boolean {
     return this.resting !== undefined;
   }
 
@@ -82,8 +87,14 @@ export class BusyScript {
     this.startUs = options.startUs;
   }
 
+  /** A command with very many keys takes the place of a script (many-keys.ts). Nobody gets BUSY for it, or can kill it. */
+  beginPlain(): void {
+    this.isPlain = true;
+  }
+
   /** It is over. */
   end(): void {
+    this.isPlain = false;
     this.resting = undefined;
     this.restingView = undefined;
     this.args = undefined;
@@ -130,7 +141,7 @@ export class BusyScript {
   /** Whether it has run for so long that clients get the error. */
   isTold(nowUs: number): boolean {
     const limitMs = this.limitMs();
-    return this.isOn && limitMs > 0 && nowUs - this.startUs >= limitMs * 1000;
+    return this.hasScript && limitMs > 0 && nowUs - this.startUs >= limitMs * 1000;
   }
 
   /** SCRIPT KILL and FUNCTION KILL. Throws `CommandError`. */
@@ -150,7 +161,7 @@ export class BusyScript {
 
   /** KV.KILL: drops all that its command has staged, which Redis could not. Throws `CommandError`. */
   killWithWrites(): Reply {
-    if (!this.isOn) throw new CommandError(NOT_BUSY);
+    if (!this.hasScript) throw new CommandError(NOT_BUSY);
     this.ending ??= ENDED_BY_USER;
     return OK;
   }

@@ -13,6 +13,7 @@
  * | double, map, set, big number, verbatim, boolean in RESP3 | `{double=}`, `{map=}`, `{set=}`, `{big_number=}`, `{verbatim_string=}`, boolean | the same | the same |
  */
 
+import { BulksReply } from '../../commands/collections/bulks-reply.ts';
 import { bytesOf, latin1, pooledBytes, utf8, writeLatin1 } from '../../util/bytes.ts';
 import { isAscii } from '../../lua/lib-string.ts';
 import { run } from '../../lua/run-state.ts';
@@ -73,8 +74,14 @@ export function luaValueOf(reply: Reply, resp: 2 | 3): LuaValue {
   if (reply instanceof PairsReply) {
     return listOf(resp === 3 ? reply.pairs.map((pair) => [...pair]) : reply.pairs.flat(), resp);
   }
+  if (reply instanceof BulksReply) return luaValueOf(decoded(reply), resp);
   if (resp === 3) return richValue(reply);
   return reply instanceof MapReply ? flatList(reply.entries) : luaValueOf(asResp2(reply), resp);
+}
+
+/** Requires: it is the reply of a long write, which is never a map. */
+function decoded(reply: BulksReply): Reply {
+  return reply.kind === 'set' ? new SetReply(reply.strings()) : reply.strings();
 }
 
 /** A map as RESP2 shows it: keys and values, alternating. */

@@ -98,7 +98,7 @@ export class CellGarbage {
   private from: Uint8Array = PREFIX;
   private deleted = 0;
   /** Generations that are being written ahead of their heads (cells-ahead.ts), and must not be collected yet. */
-  private readonly spared = new Set<number>();
+  private readonly spared = new Map<number, { readonly slot: number; users: number }>();
 
   constructor(store: Store) {
     this.store = store;
@@ -134,13 +134,21 @@ export class CellGarbage {
     return true;
   }
 
-  /** Protects this generation from the collector until `spareNoLonger`. */
-  spare(generation: number): void {
-    this.spared.add(generation);
+  /** Protects this generation from the collector until `spareNoLonger` has been called as often. */
+  spare(generation: number, slot: number): void {
+    const users = (this.spared.get(generation)?.users ?? 0) + 1;
+    this.spared.set(generation, { slot, users });
   }
 
   spareNoLonger(generation: number): void {
-    this.spared.delete(generation);
+    const spared = this.spared.get(generation);
+    if (spared !== undefined && --spared.users === 0) this.spared.delete(generation);
+  }
+
+  /** Whether a generation is protected, in this slot or in any. */
+  isSparing(slot?: number): boolean {
+    for (const each of this.spared.values()) if (slot === undefined || each.slot === slot) return true;
+    return false;
   }
 
   private async nextRecord(): Promise<Uint8Array | undefined> {

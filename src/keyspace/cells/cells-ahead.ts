@@ -9,12 +9,22 @@ import { EMPTY } from '../../util/bytes.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { Version } from '../versions/version.ts';
 import { garbageKey } from './cell-garbage.ts';
-import { CellElements, type CellWriter, putCell } from './element-cells.ts';
+import {
+  type CellChanges,
+  CellElements,
+  cellRange,
+  type CellWriter,
+  putCell,
+  putCellChanges,
+} from './element-cells.ts';
 import { ELEMENT } from './elements.ts';
 import type { ElementSteps } from './element-steps.ts';
 
 /** A batch of this size is written without waiting for the end of the slice. */
 const BATCH_BYTES = 256 * 1024;
+
+/** A slice of large elements ends after this many bytes. */
+const SLICE_BYTES = 1024 * 1024;
 
 export class CellsAhead implements CellWriter {
   readonly head: Uint8Array;
@@ -34,6 +44,7 @@ export class CellsAhead implements CellWriter {
   isBegun = false;
   private readonly store: Store;
   private readonly batch: Batch;
+  private sliceBytes = 0;
 
   /**
    * `head` is the row's head key, which the caller has copied. `generation` is a fresh stamp. `version` is the version
@@ -50,6 +61,15 @@ export class CellsAhead implements CellWriter {
     this.actor = version.actor;
   }
 
+  /** Returns cells that store nothing, for slices that are only tried. Real generations are timestamps. */
+  static discarding(store: Store): CellsAhead {
+    return new CellsAhead({ store, head: EMPTY, generation: 0, actor: 0 });
+  }
+
+  get isSliceFull(): boolean {
+    return this.sliceBytes >= SLICE_BYTES;
+  }
+
   begin(): void {
     if (this.isBegun) return;
     this.isBegun = true;
@@ -64,16 +84,38 @@ export class CellsAhead implements CellWriter {
     if (this.batch.byteLength > BATCH_BYTES) this.write();
   }
 
+  /** Changes the cells that were written so far. The caller keeps `count` up to date. Throws `EngineError`. */
+  change(changes: CellChanges): void {
+    putCellChanges(this.batch, this, changes);
+    this.write();
+  }
+
+  /** Deletes all cells. Throws `EngineError`. */
+  clear(): void {
+    const [lower, upper] = cellRange(this.head, this.headLength, this.generation);
+    this.batch.deleteRange(lower, upper);
+    this.write();
+    this.count = 0;
+    this.meta = EMPTY;
+  }
+
   /** Returns a scan over the cells written so far for a tag, in key order. The caller must close it. */
   walk(tag: number): ElementSteps {
     const { store, head, headLength, generation } = this;
     return new CellElements(store, head, headLength, generation, () => {}).steps(tag, {});
   }
 
-  /** Writes what was added since the last call. It is called at the end of each slice. Throws `EngineError`. */
+  /** Writes what was added since the last call. Throws `EngineError`. */
   write(): void {
     if (this.batch.count === 0) return;
-    this.store.write(this.batch);
+    if (this.generation !== 0) this.store.write(this.batch);
+    this.sliceBytes += this.batch.byteLength;
     this.batch.clear();
+  }
+
+  /** Throws `EngineError`. */
+  endSlice(): void {
+    this.write();
+    this.sliceBytes = 0;
   }
 }

@@ -12,7 +12,7 @@
  * A cell's value is its version (u64 stamp, u32 actor), followed by the element's value.
  */
 
-import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, Viewer } from '../../util/bytes.ts';
+import { type Bytes, compareBytes, copyInto, copyOf, EMPTY, latin1, Viewer } from '../../util/bytes.ts';
 import { writeU32 } from '../../util/big-endian.ts';
 import {
   type Batch,
@@ -193,6 +193,11 @@ export class CellElements implements ElementBase {
     this.headLength = headLength;
     this.generation = generation;
     this.saw = saw;
+  }
+
+  /** The row whose cells these are. */
+  get name(): string {
+    return latin1(this.head, 0, this.headLength);
   }
 
   /** Throws `Miss`. */

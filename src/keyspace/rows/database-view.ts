@@ -16,7 +16,6 @@ import type { Features } from './features.ts';
 import { type Head, isAbsentType, isLinkedType, readHead, rowType, shownType } from './head.ts';
 import { KeptRow } from './kept-row.ts';
 import type { CountedRows } from './row-counts.ts';
-import type { LongRun, LongWork } from '../cells/long-change.ts';
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
 import { databaseOfHead, headKey, slotOfHead, keyText } from './row-key.ts';
@@ -33,6 +32,12 @@ import { hasKey, type KeyPages, type KeyRange, type OrderedQuery } from '../orde
 import { withStagedRows } from '../order/staged-pages.ts';
 import { RowUses } from './row-uses.ts';
 
+/** A request that keeps others from writing some rows (cells/long-write.ts). */
+export interface RowHolder {
+  whenReleased(): Promise<void>;
+  release(): void;
+}
+
 /** The part of the keyspace that a view uses. */
 interface ViewedKeyspace extends ScannedKeyspace {
   readonly counts: CountedRows;
@@ -43,7 +48,8 @@ interface ViewedKeyspace extends ScannedKeyspace {
   readonly pieceSizes: PieceSizes;
   readonly pieceLoader: PieceLoader;
   /** The rows that long changes hold, by the text of their head keys. */
-  readonly held: ReadonlyMap<string, LongRun>;
+  readonly held: ReadonlyMap<string, RowHolder>;
+  readonly mostAtOnce: number;
   readonly paused: PausedView | undefined;
   readonly expected: RowPrefetch;
   readonly cells: CellMemory;
@@ -54,6 +60,8 @@ interface ViewedKeyspace extends ScannedKeyspace {
   /** Throws `EngineError` if the clock cannot issue a stamp. */
   newVersion(nowMs: number): Version;
 }
+
+let runs = 0;
 
 export class DatabaseView {
   readonly keyspace: ViewedKeyspace;
@@ -71,7 +79,7 @@ export class DatabaseView {
   expiryMs = 0;
   /** The highest sequence of a record that was read or written: the reply waits for it. */
   sequenceSeen = 0;
-  private readonly seen = new SeenRows();
+  protected readonly seen = new SeenRows();
   /** rows[0, rowCount) are the rows that have been looked up. */
   readonly rows: readonly Row[] = this.seen.rows;
   /** The row of the last commit. */
@@ -84,12 +92,14 @@ export class DatabaseView {
   waitsForHeld = true;
   /** Whether the view has counted, scanned or changed a whole database. */
   private hasSeenAll = false;
-  /** Whether a handler may throw `LongChange`. */
+  /** Whether the present handler may throw `LongChange`. */
   maySpanTicks = false;
-  /** Set if a command inside the view's script or EXEC, or in a cluster its only command, may take several ticks. */
-  longWork: LongWork | undefined = undefined;
-  /** The long change of this view's command, if it has run. */
-  long: LongRun | undefined = undefined;
+  /** Whether a linked row has been looked up. A long change writes its cells ahead of the commit, which could not derive their entries. */
+  hasLinkedRow = false;
+  /** The view's own request, whose held rows it need not wait for. */
+  holder: RowHolder | undefined = undefined;
+  /** Tells one run of a request from the next, also across views. */
+  runs = 0;
   readonly uses = new RowUses();
 
   /** Set during `rowWithoutValue`. */
@@ -115,7 +125,8 @@ export class DatabaseView {
     this.database = database;
     this.nowMs = this.expiryMs = nowMs;
     this.sequenceSeen = 0;
-    this.hasSeenAll = false;
+    this.hasSeenAll = this.hasLinkedRow = this.maySpanTicks = false;
+    this.runs = ++runs;
     this.uses.clear();
     this.seen.clear();
     if (this.flushes.size > 0) this.flushes.clear();
@@ -327,6 +338,11 @@ export class DatabaseView {
     for (const key of keys) this.store.fetch(headKey(physical, key)).catch(() => undefined);
   }
 
+  /** Returns the rows that the present command has looked up. */
+  commandRows(): Row[] {
+    return this.uses.ofCommand();
+  }
+
   /** Returns the rows that this view changes. */
   staged(): Row[] {
     return this.rows.filter((row, i) => i < this.rowCount && row.dirty);
@@ -365,13 +381,12 @@ export class DatabaseView {
   }
 
   private missHeld(row: Row): void {
-    const run = this.keyspace.held.get(headText(row));
-    const { long } = this;
-    if (run === undefined || run === long) return;
+    const other = this.keyspace.held.get(headText(row));
+    const { holder } = this;
+    if (other === undefined || other === holder) return;
     throw new Miss(() => {
-      // After SWAPDB a long change that starts over has other rows: it must not hold its own while it waits for them.
-      long?.end();
-      return run.over;
+      holder?.release();
+      return other.whenReleased();
     }, 'lock');
   }
 
@@ -401,8 +416,7 @@ export class DatabaseView {
 
   private link(row: Row, isStoredLinked: boolean): void {
     row.link = new RowEdits(isStoredLinked);
-    // A long change writes its cells ahead of the commit, which could not derive their entries.
+    this.hasLinkedRow = true;
     this.maySpanTicks = false;
-    this.longWork = undefined;
   }
 }

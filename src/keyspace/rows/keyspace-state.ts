@@ -84,6 +84,8 @@ export class KeyspaceState {
   readonly counts = new RowCounts();
   readonly locked = new LockedRows();
   readonly flushMarks = new Float64Array(256);
+  /** Counts the calls of `changedInBulk` for each slot. */
+  readonly bulkChanges = new Uint16Array(SLOT_COUNT);
   /** Flush markers of slots, used in a cluster. */
   readonly slotMarks = new SlotMarks();
   readonly flushedHeads = new FlushedHeads();
@@ -145,6 +147,7 @@ export class KeyspaceState {
 
   /** Notifies the listeners that rows of the slot have changed without a call of `wrote`. */
   changedInBulk(slot: number): void {
+    this.bulkChanges[slot] = (this.bulkChanges[slot] as number) + 1;
     for (const listener of this.listeners) listener.changedInBulk?.(slot);
   }
 

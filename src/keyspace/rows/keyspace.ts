@@ -22,9 +22,10 @@ import { Features } from './features.ts';
 import { Head, headFlag, isLinkedType, MAX_INLINE_BYTES, rowType } from './head.ts';
 import type { Hlc } from '../versions/hlc.ts';
 import { DATABASES_KEY, FLUSH_KEY, type KeyspaceState } from './keyspace-state.ts';
-import type { LongRun } from '../cells/long-change.ts';
+import { MOST_AT_ONCE } from '../cells/long-change.ts';
+import type { RowHolder } from './database-view.ts';
 import type { CountedRows } from './row-counts.ts';
-import { databaseOfHead, headKey, localKey, writeStamp, INDEXED_DATABASE } from './row-key.ts';
+import { databaseOfHead, slotOfHead, headKey, localKey, writeStamp, INDEXED_DATABASE } from './row-key.ts';
 import type { Version } from '../versions/version.ts';
 import { LocalExpiry } from './local-expiry.ts';
 import type { PausedView } from './paused-view.ts';
@@ -39,6 +40,9 @@ import { KeyOrder } from '../order/key-order.ts';
 
 /** Physical databases are one byte; number 255 is for Kvorum's own rows. */
 export const DATABASE_LIMIT = 255;
+
+/** A key costs a command about as much as this many cells. */
+const CELLS_PER_KEY = 4;
 
 export const LINKED_ROW_SEALER = hook<(view: View, row: Row) => void>('linked row sealer', 'node');
 
@@ -83,8 +87,10 @@ export class Keyspace {
   committedStamp = 0;
   /** Caches for collections in cells. */
   readonly cells: CellMemory;
-  /** The rows that a long change holds (long-change.ts), by the latin1 text of their head keys. */
-  readonly held = new Map<string, LongRun>();
+  /** The rows that long writes hold (cells/long-write.ts), by the latin1 text of their head keys. */
+  readonly held = new Map<string, RowHolder>();
+  /** A write of up to this many cells takes one tick, whatever the size of its collection. */
+  mostAtOnce = MOST_AT_ONCE;
   /** Set while a script waits for its next slice. */
   paused: PausedView | undefined = undefined;
 
@@ -121,6 +127,11 @@ export class Keyspace {
 
   newView(): View {
     return new View(this, this.store);
+  }
+
+  /** Whether a command on so many keys is too long for one tick. */
+  areManyKeys(count: number): boolean {
+    return count * CELLS_PER_KEY > this.mostAtOnce;
   }
 
   /** Throws `EngineError` if the clock cannot issue a stamp. */
@@ -274,13 +285,23 @@ export class Keyspace {
     const { store, actor, garbage } = this;
     const parts = { store, head: head.slice(0, headLength), generation: this.hlc.next(), actor };
     const cells = new CellsAhead(version === undefined ? parts : { ...parts, version });
-    garbage.spare(cells.generation);
+    garbage.spare(cells.generation, slotOfHead(head));
     return cells;
   }
 
-  /** Protects cells that an earlier run has written ahead from the garbage collector, until `endCellsAhead`. */
-  spareCells({ generation }: Pick<CellsAhead, 'generation'>): void {
-    this.garbage.spare(generation);
+  /** Protects cells that were written ahead from the garbage collector, until a further call of `endCellsAhead`. */
+  spareCells({ generation }: Pick<CellsAhead, 'generation'>, slot: number): void {
+    this.garbage.spare(generation, slot);
+  }
+
+  /** Whether the slot has cells that no head refers to yet, which a range delete of the slot would destroy. */
+  hasCellsAhead(slot: number): boolean {
+    return this.garbage.isSparing(slot);
+  }
+
+  /** Returns a text that changes whenever cells of the row with this head key may have been deleted without a write of it. */
+  losses(head: Uint8Array): string {
+    return `${this.flushMark(databaseOfHead(head))}/${this.state.bulkChanges[slotOfHead(head)]}`;
   }
 
   /** Called once a head refers to the cells, or never will. */
@@ -341,6 +362,9 @@ export class Keyspace {
     if (uses.owner === undefined) this.changes++;
     const { head, headLength, before } = row;
     if ((before.flags & headFlag.CELLS) !== 0 && row.replaced) this.remember(row);
+    // Later commands of the view may have filled the caches of these cells, and then changed them.
+    if (row.isWrittenAhead)
+      this.cells.forget(head, headLength, (row.elements?.base as CellElements | undefined)?.generation ?? 0);
     if (row.expired) this.expiredRows++;
     if (isNeverStored(row)) return;
     const isFlushed = row.flushed || (flushes.size > 0 && flushes.has(databaseOfHead(head)));
@@ -374,7 +398,7 @@ export class Keyspace {
     // If no rows are left anywhere, a range delete frees the space at once. Otherwise compaction drops the flushed
     // rows. A long change in another database may be creating that database's first row, whose cells are not counted
     // yet.
-    if (left === 0 && this.state.countsAll && this.held.size === 0)
+    if (left === 0 && this.state.countsAll && !this.garbage.isSparing())
       batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
     batch.put(FLUSH_KEY, marks);
     this.state.changes?.putFlush(batch, databases, stamp);

@@ -56,6 +56,10 @@ export class RowUses {
     this.onRow?.(row);
   }
 
+  ofCommand(): Row[] {
+    return this.rows.slice(0, this.count).filter(({ usedBy }) => usedBy === this.command);
+  }
+
   forgetUnchanged(): void {
     const { rows, count } = this;
     this.count = 0;

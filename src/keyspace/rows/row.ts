@@ -1,6 +1,6 @@
 /** A row as a view sees it. */
 
-import type { Elements } from '../cells/elements.ts';
+import type { Elements, StagedElement } from '../cells/elements.ts';
 import { Head, LARGE, linkedType, rowType, type RowType } from './head.ts';
 import type { SiblingRow } from '../versions/siblings.ts';
 import type { RowEdits } from '../linked/row-edits.ts';
@@ -42,6 +42,8 @@ export class Row {
   lostFields: readonly Uint8Array[] | undefined = undefined;
   /** The same for the fields that a command has deleted, or whose deadlines it has set or removed. */
   affectedFields: Uint8Array[] | undefined = undefined;
+  /** The same for the changes that a long change has made to the elements. It lists one of each kind. */
+  changesAhead: readonly StagedElement[] | undefined = undefined;
   /** The stored head is under a flush marker, so readers never see it. */
   flushed = false;
   /** Never PIECED_STRING; see `storedType`. */
@@ -89,6 +91,7 @@ export class Row {
     this.isExpiryNoted = false;
     this.lostFields = undefined;
     this.affectedFields = undefined;
+    this.changesAhead = undefined;
     this.flushed = false;
     this.type = rowType.DELETED;
     this.expiresAtMs = 0;

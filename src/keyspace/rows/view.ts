@@ -18,7 +18,12 @@ import { ELEMENT, Elements } from '../cells/elements.ts';
 import { PieceStream } from '../cells/piece-stream.ts';
 import { cutIntoPieces, StringPieces } from '../cells/string-pieces.ts';
 import { ELEMENT_HEADER, headFlag, isLinkedType, mayBeEmpty, rowType, type RowType, shownType } from './head.ts';
-import { type Made, LONG_ELEMENTS, LongChange, copyCells } from '../cells/long-change.ts';
+import { type Made, LONG_ELEMENTS, LongChange, copyCells, REWRITTEN_SHARE } from '../cells/long-change.ts';
+import type { LongHost } from '../cells/long-host.ts';
+import { scanAll } from '../cells/element-scan.ts';
+import { lastingRow } from './lasting-row.ts';
+import type { Ranges } from './row-prefetch.ts';
+import type { RowSource } from './row-source.ts';
 import { Miss } from './miss.ts';
 import { resumeDelta } from '../state/row-delta.ts';
 import { MAX_STATE_BYTES } from '../state/row-state.ts';
@@ -34,12 +39,26 @@ import { FetchedCells } from '../cells/fetched-cells.ts';
 /** The error for a long value whose record is missing or does not match its head, because `kvorum repair` lost it. */
 const LOST_VALUE = 'the value of this key was lost with a damaged SSTable; set or delete the key';
 
+/** The source of a fork. The original one serves other commands meanwhile. */
+function onlyKnownRows(source: RowSource): RowSource {
+  return {
+    keepsSiblings: (head, headLength) => source.keepsSiblings?.(head, headLength) === true,
+    fill() {
+      throw new Error('a long change has looked up a row that its handler had not');
+    },
+  };
+}
+
 export class View extends DatabaseView {
   private readonly viewer = new Viewer();
   /** Whether a pending reply may still refer to bytes of the rows' old values after the commit. */
   showsBytes = true;
   /** Whether the reply may be streamed (`stream`). `begin` resets it. */
   mayStream = false;
+  /** Without it, every command takes one tick. */
+  long: LongHost<View> | undefined = undefined;
+  /** The arguments of the present command, if it `maySpanTicks`. */
+  args: Ranges | undefined = undefined;
   /** The streams that the command has opened. */
   private streams: PieceStream[] | undefined = undefined;
 
@@ -48,6 +67,26 @@ export class View extends DatabaseView {
     this.showsBytes = true;
     this.mayStream = false;
     this.streams = undefined;
+  }
+
+  /** Returns a view with copies of the present command's rows, on which that command can take several ticks. */
+  fork(args: Ranges): View {
+    const { source } = this;
+    const fork = this.sibling(source && { ...onlyKnownRows(source), cells: source.cells });
+    fork.begin(this.database, this.nowMs);
+    const { expiryMs, mayStream, long, holder } = this;
+    Object.assign(fork, { expiryMs, mayStream, long, holder, args, maySpanTicks: true });
+    for (const row of this.commandRows()) fork.seen.add(lastingRow(row));
+    return fork;
+  }
+
+  protected sibling(source: RowSource | undefined): View {
+    return new View(this.keyspace, this.store, source);
+  }
+
+  /** Returns how many of a collection's `count` elements a command may change in one tick, at this many cells for each. */
+  mostInPlace(count: number, cells = 1): number {
+    return Math.floor(Math.max(this.keyspace.mostAtOnce, count / REWRITTEN_SHARE) / cells);
   }
 
   /** Length of a string row in bytes. Requires: row.live, type STRING. */
@@ -344,9 +383,8 @@ export class View extends DatabaseView {
       this.setWritten(to, from.storedType, made.cells, from.expiresAtMs);
       return;
     }
-    const { base } = source;
-    if (this.maySpanTicks && source.count > LONG_ELEMENTS && base instanceof CellElements) {
-      throw new LongChange(to, (cells) => copyCells(base, source.meta, cells));
+    if (this.maySpanTicks && source.count > LONG_ELEMENTS && source.base instanceof CellElements) {
+      throw new LongChange(to, (cells) => copyCells(scanAll(source), source.meta, cells));
     }
     if (from.isInPieces) {
       this.setPieces(to, this.pieces(from).copyFor(to), from.expiresAtMs);
@@ -364,7 +402,7 @@ export class View extends DatabaseView {
    * outdated.
    */
   made(row: Row): Made | undefined {
-    return this.long?.madeFor(this, row);
+    return this.maySpanTicks ? this.long?.madeFor(this, row) : undefined;
   }
 
   /**

@@ -10,10 +10,12 @@ import { CellElements } from '../cells/element-cells.ts';
 import { PackedElements } from '../cells/element-pack.ts';
 import type { ElementBase } from '../cells/element-steps.ts';
 import { Elements } from '../cells/elements.ts';
-import { hasElements, headFlag, rowType } from '../rows/head.ts';
+import { hasElements, headFlag, rowType, type RowType } from '../rows/head.ts';
 import { Miss } from '../rows/miss.ts';
 import type { RowName } from '../rows/row-name.ts';
 import { KEEP_DEADLINE, type Row } from '../rows/row.ts';
+import type { RowSource } from '../rows/row-source.ts';
+import type { CellsAhead } from '../cells/cells-ahead.ts';
 import { View } from '../rows/view.ts';
 import { NO_GENERATION } from './row-upload.ts';
 
@@ -33,10 +35,26 @@ const MAX_RENEWED_BYTES = 64 * 1024;
 export class GivenView extends View {
   /** The rows whose stored cells have been copied to other rows, by those cells. */
   private sources: Map<ElementBase, Row> | undefined = undefined;
+  /** The results of long changes, by the bases of the elements that refer to them. */
+  private ahead: Map<ElementBase, CellsAhead> | undefined = undefined;
 
   override begin(database: number, nowMs: number): void {
     super.begin(database, nowMs);
-    this.sources = undefined;
+    this.sources = this.ahead = undefined;
+  }
+
+  protected override sibling(source: RowSource | undefined): View {
+    return new GivenView(this.keyspace, this.store, source);
+  }
+
+  override setWritten(row: Row, type: RowType, cells: CellsAhead, expiresAtMs: number): void {
+    super.setWritten(row, type, cells, expiresAtMs);
+    if (row.elements !== undefined) (this.ahead ??= new Map()).set(row.elements.base, cells);
+  }
+
+  /** Returns the cells of a long change, if the row's elements refer to such. Only this node has them. */
+  cellsAheadOf({ elements }: Row): CellsAhead | undefined {
+    return elements && this.ahead?.get(elements.base);
   }
 
   /** Also throws `CellsElsewhere`. */

@@ -95,6 +95,7 @@ export interface CopiesOptions {
    */
   cellsAhead(row: { readonly head: Uint8Array; readonly headLength: number }, version: Version): CellsAhead;
   endCellsAhead(cells: CellsAhead): void;
+  hasCellsAhead(slot: number): boolean;
   /**
    * Starts a no-op write of the row after the missing data has arrived. The ACCEPT of that write makes this replica
    * install the fetched data as the row.
@@ -104,7 +105,7 @@ export interface CopiesOptions {
    * The large values that transactions have uploaded to this replica before their commit (uploads.ts). A delta can
    * build on such a value, just as on a collection that was fetched from another replica.
    */
-  readonly uploads?: Pick<Uploads, 'at' | 'isInSlot' | 'holdsUp'>;
+  readonly uploads?: Pick<Uploads, 'at' | 'holdsUp'>;
 }
 
 /** A complete copy of one version of a large collection, which is stored locally but is not the row's value yet. */
@@ -145,6 +146,7 @@ class RowCopy {
   isLost = false;
   /** The callbacks to run when the copy is complete or dropped. */
   waiting: (() => void)[] = [];
+  onPart: (() => void) | undefined = undefined;
 
   constructor(row: RowName, wanted: Version, have: Version) {
     this.row = row;
@@ -216,11 +218,11 @@ export class RowCopies {
   }
 
   /**
-   * Whether the slot may have cells of an unfinished copy or upload, to which no head refers yet. A range delete of the
+   * Whether the slot may have cells of an unfinished copy, upload or long change, to which no head refers yet. A range delete of the
    * slot would destroy them.
    */
   isFilling(slot: number): boolean {
-    return this.isBehind(slot) || this.uploads?.isInSlot(slot) === true;
+    return this.isBehind(slot) || this.options.hasCellsAhead(slot);
   }
 
   /** Returns the complete copy of the row that this node has fetched, at whatever version, if there is one. */
@@ -342,9 +344,10 @@ export class RowCopies {
    * Copies this version of the row or a newer one. Returns undefined if the copy has failed but may be tried again.
    * Returns `lost` if no other replica has all elements any more.
    */
-  async bring(row: RowName, version: Version): Promise<CopiedRow | 'lost' | undefined> {
+  async bring(row: RowName, version: Version, onPart?: () => void): Promise<CopiedRow | 'lost' | undefined> {
     const { copied, isLost } = await new Promise<RowCopy>((resolve) => {
       const copy = this.want(row, version, () => resolve(copy));
+      copy.onPart = onPart ?? copy.onPart;
     });
     if (isLost) return 'lost';
     // An older copy is kept as long as logged deltas lead from it to the version, as those of a busy lease do.
@@ -507,6 +510,7 @@ export class RowCopies {
       for (const { tag, key, value } of part.elements) cells.add(tag, key, value);
       cells.write();
       this.counts.elementsCopied += part.elements.length;
+      copy.onPart?.();
       if (part.isLast) break;
       await this.pause(waitedMs);
       if (copy.isOver) return false;

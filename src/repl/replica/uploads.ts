@@ -80,7 +80,6 @@ export interface CompleteUpload {
 }
 
 interface Arriving {
-  readonly slot: number;
   readonly cells: CellsAhead;
   nextPart: number;
   idleSweeps: number;
@@ -114,7 +113,7 @@ export class Uploads {
    */
   async load(): Promise<void> {
     for (const upload of await storedUploads(this.options.store)) {
-      this.options.keyspace.spareCells(upload);
+      this.options.keyspace.spareCells(upload, slotOfRow(upload.row));
       this.complete.set(keyOf(upload), upload);
       this.startSweeping();
     }
@@ -133,11 +132,21 @@ export class Uploads {
     return this.complete.size === 0 ? undefined : this.complete.get(keyOf({ row, id }));
   }
 
-  /** Whether the slot has cells of an upload, which a range delete of the slot would destroy. */
-  isInSlot(slot: number): boolean {
-    for (const each of this.arriving.values()) if (each.slot === slot) return true;
-    for (const { row } of this.complete.values()) if (slotOfRow(row) === slot) return true;
-    return false;
+  /** Takes cells that a long change has written at this node for an upload. Resolves to true once they are durable. */
+  async adopt(upload: CompleteUpload): Promise<boolean> {
+    const { store, keyspace } = this.options;
+    const slot = slotOfRow(upload.row);
+    if (this.life.isOver || this.count >= MAX_UPLOADS || !this.options.votesOn(slot, upload.epoch)) return false;
+    try {
+      this.record({ ...upload, state: copyOf(upload.state) });
+      keyspace.spareCells(upload, slot);
+      this.startSweeping();
+      await whenDurable(store, store.lastSequence);
+      return true;
+    } catch (thrown) {
+      if (!isStorageError(thrown)) throw thrown;
+      return false;
+    }
   }
 
   /**
@@ -218,13 +227,18 @@ export class Uploads {
     if (state === undefined) return undefined;
     // The sender's copy of the value may have lost elements to a damaged SSTable.
     if (cells.count !== part.count) return 'the upload does not have as many elements as its state says';
-    const upload = { row, id, epoch, generation: cells.generation, state: copyOf(state) };
-    const batch = this.options.store.newBatch();
-    batch.put(recordKey(upload), encodeRecord(upload));
-    this.options.store.write(batch);
+    this.record({ row, id, epoch, generation: cells.generation, state: copyOf(state) });
     this.arriving.delete(key);
-    this.complete.set(key, upload);
     return undefined;
+  }
+
+  /** Throws `EngineError`. */
+  private record(upload: CompleteUpload): void {
+    const { store } = this.options;
+    const batch = store.newBatch();
+    batch.put(recordKey(upload), encodeRecord(upload));
+    store.write(batch);
+    this.complete.set(keyOf(upload), upload);
   }
 
   private begin(part: UploadPart): void {
@@ -234,7 +248,7 @@ export class Uploads {
     // that the transaction survives, so the cells do not count as flushed.
     const cells = this.options.keyspace.cellsAhead({ head, headLength: head.length }, part.lockedAt);
     cells.begin();
-    this.arriving.set(keyOf(part), { slot: slotOfRow(part.row), cells, nextPart: 0, idleSweeps: 0 });
+    this.arriving.set(keyOf(part), { cells, nextPart: 0, idleSweeps: 0 });
     this.startSweeping();
   }
 

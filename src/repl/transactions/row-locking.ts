@@ -2,7 +2,7 @@
  * The locking phase of a transaction (transaction.ts). It requests locks in parallel, but waits for them in row order.
  *
  * ```
- * request all locks at once, up to the first row that was recently found locked
+ * request all locks at once (ROWS_IN_FLIGHT at most), up to the first row that was recently found locked
  *   all locked     request all remaining locks at once; their holder has probably just released them too
  *   one is busy    release the locks after it; wait for it, resolving its lock if allowed; continue after it
  * ```
@@ -57,6 +57,15 @@ const NO_MARKS: readonly RowMark[] = [];
  */
 const ROWS_PER_TICK = 128;
 
+/**
+ * The most rows with a step of one transaction in flight. The requests of other clients queue behind these steps, at this
+ * node and at the replicas.
+ */
+export const ROWS_IN_FLIGHT = 4 * ROWS_PER_TICK;
+
+/** After this long, `onAll` goes on beside steps that have not ended, since their rows may be unreachable. */
+const WINDOW_WAIT_MS = 1_000;
+
 /** Starts `work` on every row in order, over several ticks if there are many, and waits for all results. */
 export async function onAll<T>(
   deps: Pick<LockingDeps, 'sleep'>,
@@ -65,7 +74,12 @@ export async function onAll<T>(
 ): Promise<T[]> {
   const begun: Promise<T>[] = [];
   for (const [i, row] of rows.entries()) {
-    if (i > 0 && i % ROWS_PER_TICK === 0) await deps.sleep(0);
+    if (i > 0 && i % ROWS_PER_TICK === 0) {
+      const first = i - ROWS_IN_FLIGHT;
+      if (first >= 0)
+        await Promise.race([Promise.all(begun.slice(first, first + ROWS_PER_TICK)), deps.sleep(WINDOW_WAIT_MS)]);
+      await deps.sleep(0);
+    }
     begun.push(work(row, i));
   }
   return Promise.all(begun);
@@ -92,6 +106,8 @@ export interface LockingDeps {
    * began. If so, the transaction may be aborted before its lock expires.
    */
   isGone?(lock: RowLock): boolean;
+  /** Whether the lock's transaction is a long one that is making progress, so that the lock's deadline does not apply. */
+  isRunning?(lock: RowLock): boolean;
   /** Called when a row is found locked by another transaction. */
   met?(row: RowName, lock: RowLock): void;
   nowMs(): number;
@@ -105,6 +121,7 @@ export interface Wanted {
   readonly lock: RowLock;
   /** The versions that WATCH recorded, by row. */
   readonly marks: ReadonlyMap<RowName, readonly RowMark[]>;
+  /** It moves on while a transaction in parts makes progress. */
   readonly deadlineMs: number;
   /** Called with the version under which each row was locked. */
   locked(row: RowName, version: Version): void;
@@ -224,16 +241,16 @@ export class RowLocking {
   }
 
   /**
-   * Locks all these rows, waiting for other transactions where necessary. Requires: `names` is sorted in the order in
-   * which all transactions lock rows (`compareNames` in transaction.ts).
+   * Locks all these rows, waiting for other transactions where necessary. Requires: `names` is sorted, because all
+   * transactions must lock rows in the same order.
    */
   async lockAll(names: readonly RowName[], wanted: Wanted): Promise<LockedRows | LockFailure> {
     const locked = new LockedRows(wanted);
     let done = 0;
     while (done < names.length) {
       if (done > 0 && wanted.isLeased?.() === true) return 'aborted';
-      const waitsAt = done === 0 ? this.rowToWaitFor(names) : -1;
-      const batch = waitsAt < 0 ? names.slice(done) : names.slice(0, waitsAt + 1);
+      const waitsAt = done === 0 ? this.rowToWaitFor(names.slice(0, ROWS_IN_FLIGHT)) : -1;
+      const batch = waitsAt < 0 ? names.slice(done, done + ROWS_IN_FLIGHT) : names.slice(0, waitsAt + 1);
       const count = await this.lockBatch(batch, waitsAt >= 0, wanted, locked);
       if (typeof count !== 'number') return count;
       done += count;
@@ -380,7 +397,7 @@ export class RowLocking {
         if (deps.nowMs() >= deadlineMs) return 'no-quorum';
         if (resolution !== 'gone') await deps.sleep(this.waitMs());
         // Past the lock's deadline, other nodes may have aborted this transaction.
-        if (deps.wallMs() >= lock.deadlineMs) return 'aborted';
+        if (deps.wallMs() >= lock.deadlineMs && deps.isRunning?.(lock) !== true) return 'aborted';
       }
       const outcome = await this.request(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), wanted);
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);

@@ -35,7 +35,7 @@ import {
 } from '../../keyspace/state/row-state.ts';
 import { isUploaded } from '../../keyspace/state/row-upload.ts';
 import { installedState, writtenState } from './row-rebase.ts';
-import { readWrites, type Writes, writeWrites } from '../register/row-writes.ts';
+import { type DecidedWrites, readDecidedWrites, type Writes, writeWrites } from '../register/row-writes.ts';
 import type { Whole } from '../coordinator/row-tasks.ts';
 import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
@@ -44,7 +44,7 @@ import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
 export type { Writes } from '../register/row-writes.ts';
 
 /** The outcome of a transaction, as stored in its transaction record. */
-export type Decision = { readonly kind: 'committed'; readonly writes: Writes } | { readonly kind: 'aborted' };
+export type Decision = { readonly kind: 'committed'; readonly writes: DecidedWrites } | { readonly kind: 'aborted' };
 
 export const ABORTED: Decision = { kind: 'aborted' };
 
@@ -193,8 +193,7 @@ export function decodeDecision(bytes: Uint8Array): { readonly id: Version; reado
   const reader = new ByteReader(bytes);
   const tag = reader.u8();
   const id = takeVersion(reader);
-  const writes = readWrites(reader);
-  reader.finish();
+  const writes = readDecidedWrites(reader);
   if (tag === decisionTag.committed) return { id, decision: { kind: 'committed', writes } };
   if (tag === decisionTag.aborted) return { id, decision: ABORTED };
   throw new DamagedError('unknown decision in a transaction record');

@@ -36,7 +36,15 @@ import { isLinkedType } from '../../keyspace/rows/head.ts';
 export function installedState(current: Uint8Array, write: Uint8Array, ballot: Version): Uint8Array {
   const lock = lockOfState(current);
   if (lock.deadlineMs === INSTALLED) return current;
-  return lockedState(modifiedState(write, ballot), { ...lock, deadlineMs: INSTALLED });
+  return lockedState(modifiedState(write, modifiedAfter(current, write, ballot)), { ...lock, deadlineMs: INSTALLED });
+}
+
+function modifiedAfter(current: Uint8Array, write: Uint8Array, ballot: Version): Version {
+  const before = modifiedOfState(current);
+  // If the transaction has modified the row, `write` carries the placeholder zero as its modification version. A row
+  // that was never written also has the version zero. So equal versions show an unmodified row only if they are not
+  // zero.
+  return before.stamp !== 0 && equalVersions(before, modifiedOfState(write)) ? before : ballot;
 }
 
 /**
@@ -45,12 +53,7 @@ export function installedState(current: Uint8Array, write: Uint8Array, ballot: V
  * complete state and may throw `Miss`. Requires: the writing transaction holds the row's lock.
  */
 export function writtenState(current: Uint8Array, write: Uint8Array, ballot: Version, whole: Whole): Uint8Array {
-  const before = modifiedOfState(current);
-  // If the transaction has modified the row, `write` carries the placeholder zero as its modification version. A row
-  // that was never written also has the version zero. So equal versions show an unmodified row only if they are not
-  // zero.
-  const isKept = before.stamp !== 0 && equalVersions(before, modifiedOfState(write));
-  const modified = isKept ? before : ballot;
+  const modified = modifiedAfter(current, write, ballot);
   if (!isDelta(write)) return modifiedState(write, modified);
   const written = decodeRowState(write);
   const { cells } = written;

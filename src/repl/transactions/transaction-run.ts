@@ -58,6 +58,8 @@ export interface TransactionRun {
   readonly mayCommit?: ((lock: RowLock) => Promise<boolean>) | undefined;
   /** Called at the commit point of a two-phase commit, before the writes are applied. */
   committed?(): void;
+  /** The most rows that it may declare, if that is not MAX_ROWS. */
+  readonly maxRows?: number | undefined;
   /** Set if the transaction may read and write values that are too large for a message. */
   readonly inParts?: InParts | undefined;
 }
@@ -68,8 +70,11 @@ export interface TransactionRun {
  * without its cells. If it reads them, it returns `Lacking`, and runs again once this node has fetched the value.
  */
 export interface InParts {
-  /** The time that completed fetches and uploads have taken. The transaction's deadline is extended by this much. */
-  readonly spentMs: number;
+  /** The deadline that the transaction has earned by its progress, if that is later than its own. */
+  readonly deadlineMs: number;
+  /** Called when an attempt begins. */
+  begin(lock: RowLock): void;
+  readonly noteProgress: () => void;
   /** Returns the copy of a large value that this node has fetched from a replica for the transaction, if any. */
   fetched(row: RowName): Held<Uint8Array> | undefined;
   /**

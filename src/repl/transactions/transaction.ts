@@ -48,7 +48,7 @@ import { Backoff, retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
-import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
+import { type RowName } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { transactionRecordRow, isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { RecentStates } from './recent-states.ts';
@@ -59,6 +59,7 @@ import {
   onAll,
   type Resolution,
   RowLocking,
+  ROWS_IN_FLIGHT,
   type States,
   type Wanted,
 } from './row-locking.ts';
@@ -70,7 +71,7 @@ import { isUploaded } from '../../keyspace/state/row-upload.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { TransactionBatcher } from './transaction-batcher.ts';
 import type { RowMark } from '../../keyspace/rows/row.ts';
-import type { Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
+import type { InParts, Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
 import { firstLifetimeMs, MAX_LOCK_MS, nextLifetimeMs, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
@@ -98,6 +99,8 @@ export const MAX_ROWS = 100_000;
 
 /** Larger writes are not left in a transaction record. Its next user would have to read them, and they would keep their space until then. */
 const MAX_KEPT_BYTES = 4_096;
+
+const SORTED_AT_ONCE = 4_096;
 
 const NO_MARKS: readonly RowMark[] = [];
 const NO_STATES: States = new Map();
@@ -157,6 +160,32 @@ interface Locked extends Claim {
   readonly names: readonly RowName[];
   readonly leave: () => void;
   readonly known: KnownRows;
+}
+
+class WantedLocks implements Wanted {
+  readonly lock: RowLock;
+  readonly marks: Wanted['marks'];
+  readonly locked: Wanted['locked'];
+  readonly lacked: Wanted['lacked'];
+  readonly isLeased: Wanted['isLeased'];
+  private readonly transaction: TransactionRun;
+
+  constructor(lock: RowLock, transaction: TransactionRun) {
+    this.lock = lock;
+    this.marks = transaction.rows;
+    this.locked = transaction.locked ?? IGNORE;
+    this.lacked = transaction.lacked;
+    this.isLeased = transaction.isLeased;
+    this.transaction = transaction;
+  }
+
+  get deadlineMs(): number {
+    return deadlineOf(this.transaction);
+  }
+}
+
+function deadlineOf({ deadlineMs, inParts }: TransactionRun): number {
+  return inParts === undefined ? deadlineMs : Math.max(deadlineMs, inParts.deadlineMs);
 }
 
 export class Transactions {
@@ -242,7 +271,7 @@ export class Transactions {
     let inherited = ahead;
     let mayScout = ahead === undefined && (transaction.scouts === true || rows.size === 0);
     for (let round = 0; round < MAX_ROUNDS;) {
-      ticket ??= await this.batcher.enter([...rows.keys()], transaction.deadlineMs);
+      ticket ??= await this.batcher.enter([...rows.keys()], deadlineOf(transaction));
       if (ticket === undefined) return 'no-quorum';
       if (inherited === undefined && transaction.isLeased?.() === true) {
         ticket.leave();
@@ -264,11 +293,11 @@ export class Transactions {
         ticket.leave();
         ticket = undefined;
       } else if (outcome !== 'aborted') return outcome;
-      else if (deps.nowMs() >= transaction.deadlineMs || transaction.hasExpired?.() === true) {
+      else if (deps.nowMs() >= deadlineOf(transaction) || transaction.hasExpired?.() === true) {
         ticket.leave();
         return 'no-quorum';
       } else if (transaction.isLeased?.() !== true) {
-        lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, transaction.deadlineMs - deps.nowMs());
+        lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, deadlineOf(transaction) - deps.nowMs());
         await deps.sleep(this.waitMs());
       }
     }
@@ -330,24 +359,24 @@ export class Transactions {
     ahead: LockedAhead | undefined,
   ): Promise<TransactionOutcome | 'aborted' | { readonly missed: ReadonlySet<RowName> }> {
     const { deps } = this;
-    const { rows, inParts, lacked, isLeased } = known;
-    let { deadlineMs } = known;
+    const { rows, inParts } = known;
     const leave = (): void => known.ticket.leave();
-    const names = [...rows.keys()].sort(compareNames);
+    const names = rows.size > SORTED_AT_ONCE ? await sortedNames(deps, rows.keys()) : [...rows.keys()].sort();
     if (names.length === 0) {
       leave();
       return 'committed';
     }
-    if (names.length > MAX_ROWS) {
+    if (names.length > (known.maxRows ?? MAX_ROWS)) {
       leave();
       return 'too-many';
     }
-    const claim = ahead ?? (await this.claim(lockMs, deadlineMs));
+    const claim = ahead ?? (await this.claim(lockMs, deadlineOf(known)));
     if (typeof claim === 'string') {
       leave();
       return claim;
     }
     const { lock, record } = claim;
+    inParts?.begin(lock);
     const inherited = [...(ahead?.held.states.keys() ?? [])];
     const locked = [...names, ...inherited.filter((row) => !rows.has(row))];
     const giveUp = <T>(outcome: T): T => {
@@ -360,7 +389,7 @@ export class Transactions {
       await this.waitBriefly(this.unlock(locked, lock, record));
       return outcome;
     };
-    let wanted: Wanted = { lock, marks: rows, deadlineMs, locked: known.locked ?? IGNORE, lacked, isLeased };
+    const wanted = new WantedLocks(lock, known);
     // These reads share a round trip with `mayCommit`.
     const isConfirmed = ahead && this.locking.areStillLocked(inherited, wanted);
     const held = await (ahead ? this.locking.lockRest(names, wanted, ahead.held) : this.locking.lockAll(names, wanted));
@@ -394,9 +423,7 @@ export class Transactions {
         ran = undefined;
         if ('load' in result) await result.load();
         if (held.remote !== undefined) await held.remote.fetch();
-        deadlineMs = known.deadlineMs + (inParts?.spentMs ?? 0);
-        wanted = { ...wanted, deadlineMs };
-        if (deps.nowMs() >= deadlineMs) return giveUp('no-quorum');
+        if (deps.nowMs() >= wanted.deadlineMs) return giveUp('no-quorum');
         continue;
       }
       const missed = [...needed].filter((row) => !rows.has(row));
@@ -409,13 +436,13 @@ export class Transactions {
           await deps.sleep(retryMs.DELIVERY);
           return 'aborted';
         }
-        return this.decide({ names: locked, lock, record, leave, known }, writes, known.deadlineMs + inParts.spentMs);
+        return this.decide({ names: locked, lock, record, leave, known }, writes, wanted.deadlineMs);
       }
       if (isWhole && missed.length === 0) {
         if (known.mayCommit !== undefined && !(await known.mayCommit(lock))) return again('aborted');
         if (isConfirmed !== undefined && !(await isConfirmed)) return again('aborted');
         if (known.scouts === true) this.remember(held.states, result, known.declared);
-        return this.decide({ names: locked, lock, record, leave, known }, result, deadlineMs);
+        return this.decide({ names: locked, lock, record, leave, known }, result, wanted.deadlineMs);
       }
       if (!isWhole) ran = undefined;
       if (++rounds > MAX_ROUNDS) return giveUp('rows');
@@ -455,7 +482,7 @@ export class Transactions {
 
   /** Locks rows for a batch whose members are not all known yet. Returns undefined, holding no lock, if that fails. */
   private async lockAhead(rows: readonly RowName[]): Promise<LockedAhead | undefined> {
-    const names = rows.toSorted(compareNames);
+    const names = rows.toSorted();
     const lockMs = this.firstLockMs();
     const deadlineMs = this.deps.nowMs() + lockMs;
     const claim = await this.claim(lockMs, deadlineMs);
@@ -497,7 +524,10 @@ export class Transactions {
       const result = outcome.reply;
       if (result.kind === 'decided' && result.decision.kind === 'committed') {
         known.committed?.();
-        const written = this.finish(names, lock, record, result.decision);
+        const written = this.finish(names, lock, record, { kind: 'committed', writes }, known.inParts?.noteProgress);
+        // The client's next command would have to read the whole record for each key that is still locked.
+        if (known.inParts !== undefined && names.length > ROWS_IN_FLIGHT)
+          await this.waitWhileBusy(written, known.inParts);
         // Let this node's next transaction on these rows start now. Its lock requests reach the rows' coordinators
         // after the writes that were just sent, and may share an ACCEPT with them.
         leave();
@@ -514,7 +544,7 @@ export class Transactions {
       this.inBackground(this.unlock(names, lock, record), leave);
       return outcome.kind;
     }
-    this.inBackground(this.finishUncertain(names, lock, record), leave);
+    this.inBackground(this.finishUncertain(names, lock, record, writes), leave);
     return 'uncertain';
   }
 
@@ -537,11 +567,21 @@ export class Transactions {
   }
 
   /** Retries until the outcome of an uncertain commit is known from the record, then applies or unlocks the rows. */
-  private async finishUncertain(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
+  private async finishUncertain(
+    names: readonly RowName[],
+    lock: RowLock,
+    record: TransactionRecord,
+    writes: Writes,
+  ): Promise<void> {
     for (const backoff = new Backoff({ firstMs: retryMs.REQUEST, maxMs: retryMs.OUTAGE }); !this.life.isOver;) {
       const decision = await this.abortIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
       if (decision !== undefined) {
-        await this.finish(names, lock, record, decision);
+        await this.finish(
+          names,
+          lock,
+          record,
+          decision.kind === 'committed' ? { kind: 'committed', writes } : decision,
+        );
         return;
       }
       await this.deps.sleep(backoff.next());
@@ -554,8 +594,9 @@ export class Transactions {
     lock: RowLock,
     record: TransactionRecord,
     decision: Decision,
+    onRow?: () => void,
   ): Promise<void> {
-    await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));
+    await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));
     if (this.life.isOver) return;
     const acknowledged = this.deps.acknowledged?.(lock);
     this.records.release(record, bytesOf(decision) > MAX_KEPT_BYTES ? this.empty(lock, acknowledged) : acknowledged);
@@ -579,10 +620,10 @@ export class Transactions {
    */
   private async unlock(names: readonly RowName[], lock: RowLock, record: TransactionRecord): Promise<void> {
     const { deps } = this;
-    const deadlineMs = deps.nowMs() + BACKGROUND_MS;
     // Without a decision in the record, a lock that arrives late would hold its row until it expires.
-    if (this.locking.strays.has(lock)) void this.abortIfUndecided(lock, deadlineMs);
+    if (this.locking.strays.has(lock)) void this.abortIfUndecided(lock, deps.nowMs() + BACKGROUND_MS);
     await onAll(deps, names, async (row) => {
+      const deadlineMs = deps.nowMs() + BACKGROUND_MS;
       // A removal that another proposer has overtaken would leave the lock, and its waiters, until it expires.
       const remove = (): Promise<ChangeOutcome<RowOpResult>> =>
         deps.change(row, { kind: 'apply', lock, write: undefined }, deadlineMs);
@@ -592,9 +633,12 @@ export class Transactions {
     this.records.release(record, this.deps.acknowledged?.(lock));
   }
 
-  private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision): Promise<void> {
+  private async applyUntilDone(row: RowName, lock: RowLock, decision: Decision, onDone = IGNORE): Promise<void> {
     for (const backoff = new Backoff({ firstMs: retryMs.REQUEST, maxMs: retryMs.OUTAGE }); !this.life.isOver;) {
-      if (await this.apply(row, lock, decision, this.deps.nowMs() + BACKGROUND_MS)) return;
+      if (await this.apply(row, lock, decision, this.deps.nowMs() + BACKGROUND_MS)) {
+        onDone();
+        return;
+      }
       await this.deps.sleep(backoff.next());
     }
   }
@@ -620,7 +664,7 @@ export class Transactions {
     const { deps, counts } = this;
     counts.locksMet++;
     const decision =
-      deps.wallMs() < lock.deadlineMs && deps.isGone?.(lock) !== true
+      (deps.wallMs() < lock.deadlineMs || deps.isRunning?.(lock) === true) && deps.isGone?.(lock) !== true
         ? await this.decisionOf(lock, deadlineMs)
         : await this.abortIfUndecided(lock, deadlineMs);
     if (decision === undefined) return 'failed';
@@ -711,6 +755,13 @@ export class Transactions {
     await Promise.race([work.catch(() => undefined), this.deps.sleep(APPLY_WAIT_MS + this.remoteMs(STEP_ROUND_TRIPS))]);
   }
 
+  /** Waits for `work`, for as long as the transaction makes progress. */
+  private async waitWhileBusy(work: Promise<void>, inParts: InParts): Promise<void> {
+    const done = work.catch(() => undefined).then(() => true);
+    while (!this.life.isOver && this.deps.nowMs() < inParts.deadlineMs)
+      if ((await Promise.race([done, this.deps.sleep(APPLY_WAIT_MS)])) === true) return;
+  }
+
   private firstLockMs(): number {
     return firstLifetimeMs(this.remoteMs(1));
   }
@@ -720,15 +771,17 @@ export class Transactions {
   }
 }
 
-function bytesOf(decision: Decision): number {
-  let bytes = 0;
-  if (decision.kind === 'committed') for (const state of decision.writes.values()) bytes += state?.length ?? 0;
-  return bytes;
+/** Sorts names in several ticks. They begin with their slot, so they fall into buckets of about equal size. */
+async function sortedNames(deps: Pick<TransactionDeps, 'sleep'>, names: Iterable<RowName>): Promise<RowName[]> {
+  const buckets = Array.from({ length: 256 }, (): RowName[] => []);
+  await deps.sleep(0);
+  for (const name of names) (buckets[name.charCodeAt(0)] as RowName[]).push(name);
+  for (const bucket of buckets) if (bucket.length > 0) await deps.sleep(0).then(() => bucket.sort());
+  return buckets.flat();
 }
 
-/** The order in which rows are locked. */
-function compareNames(a: RowName, b: RowName): number {
-  const slots = slotOfRow(a) - slotOfRow(b);
-  if (slots !== 0) return slots;
-  return a < b ? -1 : a > b ? 1 : 0;
+function bytesOf(decision: Decision): number {
+  let bytes = 0;
+  if (decision.kind === 'committed') for (const [, state] of decision.writes) bytes += state?.length ?? 0;
+  return bytes;
 }

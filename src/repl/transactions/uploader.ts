@@ -15,11 +15,14 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { type Env, tickEnd } from '../../env/env.ts';
+import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
+import type { ElementScan } from '../../keyspace/cells/element-scan.ts';
 import { elementLength } from '../../keyspace/cells/element-pack.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import { slotOfRow } from '../../keyspace/rows/row-name.ts';
-import { type ElementScan, uploadedState } from '../../keyspace/state/row-upload.ts';
+import { uploadedState } from '../../keyspace/state/row-upload.ts';
 import { putElement, putPart, type UploadName, UPLOAD } from '../replica/upload-message.ts';
+import type { CompleteUpload } from '../replica/uploads.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Peers } from '../../cluster/peers.ts';
 
@@ -42,6 +45,18 @@ export interface UploaderOptions {
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   readonly peers: Pick<Peers, 'call'>;
+  /** See `Keyspace.losses`. */
+  losses(head: Uint8Array): string;
+  /** See `Uploads.adopt`. */
+  adopt(upload: CompleteUpload): Promise<boolean>;
+}
+
+export interface UploadedValue {
+  /** The row's new state without its elements, as `stateToUpload` returns it. */
+  readonly state: Uint8Array;
+  readonly scan: ElementScan;
+  /** Set if this node has stored the elements of the scan already. */
+  readonly cells: CellsAhead | undefined;
 }
 
 /** A replica that receives an upload. */
@@ -53,20 +68,19 @@ interface Target {
 }
 
 /**
- * Sends the elements of `scan` to the row's replicas. `state` is the row's new state without those elements, as
- * `stateToUpload` returns it. Resolves to a state that refers to the uploaded elements, or to undefined if no quorum
- * has stored them.
+ * Sends a value to the row's replicas, and calls `onPart` after each part. Resolves to a state that refers to the uploaded
+ * elements, or to undefined if no quorum has stored them.
  */
 export async function upload(
   options: UploaderOptions,
   name: UploadName,
-  state: Uint8Array,
-  scan: ElementScan,
+  value: UploadedValue,
+  onPart: () => void,
 ): Promise<Uint8Array | undefined> {
   const run = new UploadRun(options, name);
   const health = options.env.jobs.every({ name: 'upload-watch', intervalMs: HEALTH_CHECK_MS }, () => run.wake());
   try {
-    return await run.send(state, scan);
+    return await run.send(value, onPart);
   } catch (thrown) {
     if (!isStorageError(thrown)) throw thrown;
     options.env.log.error('failed to read a large value while uploading it to its replicas', { cause: thrown.message });
@@ -96,16 +110,25 @@ class UploadRun {
     this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, hasFailed: false }));
   }
 
-  async send(state: Uint8Array, scan: ElementScan): Promise<Uint8Array | undefined> {
+  async send({ state, scan, cells }: UploadedValue, onPart: () => void): Promise<Uint8Array | undefined> {
+    const { options, name, epoch, targets } = this;
+    const own = cells && targets.find(({ member }) => member === options.view.self);
+    const losses = cells && options.losses(cells.head);
+    const receivers = targets.filter((target) => target !== own);
     for (let hasMore = true; hasMore;) {
       if (!(await this.untilUnanswered((WINDOW_PARTS - 1) * this.partBytes))) return undefined;
       const part = this.newPart();
       hasMore = await this.fill(part, scan);
-      this.sendToAll(part);
+      this.sendTo(receivers, part);
+      onPart();
       await tickEnd(this.options.env.timers);
     }
     const uploaded = uploadedState(state, this.name.id, this.size);
-    this.sendToAll(this.newPart(uploaded));
+    this.sendTo(receivers, this.newPart(uploaded));
+    if (own !== undefined && cells !== undefined) {
+      const upload = { row: name.row, id: name.id, epoch, generation: cells.generation, state: uploaded };
+      own.hasFailed = options.losses(cells.head) !== losses || !(await options.adopt(upload));
+    }
     return (await this.untilUnanswered(0)) ? uploaded : undefined;
   }
 
@@ -139,9 +162,9 @@ class UploadRun {
     return true;
   }
 
-  private sendToAll(part: ByteWriter): void {
+  private sendTo(targets: readonly Target[], part: ByteWriter): void {
     const payload = part.written();
-    for (const target of this.targets) {
+    for (const target of targets) {
       if (target.hasFailed) continue;
       target.unanswered += payload.length;
       this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) => {

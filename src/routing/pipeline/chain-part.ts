@@ -17,6 +17,7 @@ import { failedRun, Run } from '../../dispatch/effects/run.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
 import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
+import { NEVER_LONG } from '../../keyspace/cells/long-host.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -217,6 +218,7 @@ export class ChainPart {
 
   private run(view: View, { command, args }: RowCommand): Run {
     const run = new Run();
+    view.long = NEVER_LONG;
     budget.begin();
     budget.isOn = true;
     try {

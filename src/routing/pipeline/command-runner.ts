@@ -121,7 +121,7 @@ export class CommandRunner {
     handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
     handler.given.cells = cells;
-    if (isComposed) handler.allowNestedWork();
+    if (isComposed) handler.watchLength({ mayReadAtOnce: true });
     const ran = group ? handler.runEach(group.calls, client) : handler.run(call, client);
     const reply = runsOf(ran)[0]?.reply;
     if (cells?.isIncomplete === true) {

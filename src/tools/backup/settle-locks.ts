@@ -99,7 +99,10 @@ export class LockEnding {
       if (upload === undefined) continue;
       const stored = new CellElements(store, head, head.length, upload.generation, () => {});
       const cells = new CellsAhead({ store: this.store, head, generation: this.nextStamp(), actor: id.actor });
-      for (const loaded of copyCells(stored, EMPTY, cells)) await (loaded ?? this.rest());
+      for (const loaded of copyCells(stored.everyStep(), EMPTY, cells)) {
+        cells.endSlice();
+        await (loaded ?? this.rest());
+      }
       cells.write();
       return cells.generation;
     }

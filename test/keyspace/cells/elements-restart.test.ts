@@ -18,7 +18,9 @@ import { headFlag, rowType } from '../../../src/keyspace/rows/head.ts';
 import { Hlc } from '../../../src/keyspace/versions/hlc.ts';
 import { Keyspace } from '../../../src/keyspace/rows/keyspace.ts';
 import { KeyspaceState } from '../../../src/keyspace/rows/keyspace-state.ts';
-import { LongChange, LongRun, type Slices } from '../../../src/keyspace/cells/long-change.ts';
+import { LongChange, type Slices } from '../../../src/keyspace/cells/long-change.ts';
+import { LongWrite } from '../../../src/keyspace/cells/long-write.ts';
+import { Args } from '../../../src/commands/args.ts';
 import { Miss } from '../../../src/keyspace/rows/miss.ts';
 import { HeldRows } from '../../../src/repl/replica/held-rows.ts';
 import { ReplicaRows } from '../../../src/repl/replica/replica-rows.ts';
@@ -170,7 +172,6 @@ class Run {
     const [from, to] = [random.pick(KEYS), random.pick(KEYS)];
     const source = this.#rows.get(from);
     if (source === undefined || source.text !== undefined || source.elements.size === 0 || from === to) return false;
-    let run: LongRun | undefined;
     let stop: () => void = () => {};
     const stopped = new Promise<void>((resolve) => {
       stop = resolve;
@@ -183,31 +184,38 @@ class Run {
       stop();
       await new Promise(() => {});
     };
+    const long = new LongWrite({ keyspace, rest });
+    const args = Args.of('copy', from, to);
+    const copy = (view: View): boolean => {
+      const [source, target] = [view.row(Buffer.from(from)), view.row(Buffer.from(to))];
+      const made = view.made(target);
+      if (made !== undefined) view.setWritten(target, rowType.SORTED_SET, made.cells, 0);
+      if (made !== undefined || !source.live) return source.live;
+      const elements = view.elements(source);
+      const all = elements.merged().map(({ tag, key, value }) => ({ tag, key: copyOf(key), value: copyOf(value) }));
+      throw new LongChange(target, (cells) => pour(all, copyOf(elements.meta), cells));
+    };
     for (;;) {
       const view = keyspace.newView();
-      view.long = run;
       view.begin(0, now);
+      Object.assign(view, { long, holder: long, args, maySpanTicks: true });
       try {
-        const [source, target] = [view.row(Buffer.from(from)), view.row(Buffer.from(to))];
-        const made = view.made(target);
-        if (made !== undefined) {
-          view.setWritten(target, rowType.SORTED_SET, made.cells, 0);
-          keyspace.commit(view);
-          run?.end();
-          break;
+        try {
+          if (!copy(view)) return false;
+        } catch (thrown) {
+          if (thrown instanceof LongChange) long.take(view, thrown, () => ({ args, run: copy }));
+          throw thrown;
         }
-        if (!source.live) return false;
-        const elements = view.elements(source);
-        const all = elements.merged().map(({ tag, key, value }) => ({ tag, key: copyOf(key), value: copyOf(value) }));
-        run = new LongRun(keyspace, view, new LongChange(target, (cells) => pour(all, copyOf(elements.meta), cells)));
-        await this.#loop.settle(Promise.race([run.run({ rest }), stopped]));
+        keyspace.commit(view);
+        long.end();
+        break;
+      } catch (thrown) {
+        if (!(thrown instanceof Miss)) throw thrown;
+        await this.#loop.settle(Promise.race([thrown.load(), stopped]));
         if (slices >= stopAfter) {
           this.#met.cutShort++;
           return false;
         }
-      } catch (thrown) {
-        if (!(thrown instanceof Miss)) throw thrown;
-        await this.#loop.settle(thrown.load());
       }
     }
     this.#met.copied++;

@@ -100,6 +100,7 @@ class Copier {
       },
       cellsAhead: (row, version) => keyspace.cellsAhead(row, version),
       endCellsAhead: (cells) => keyspace.endCellsAhead(cells),
+      hasCellsAhead: () => false,
       settle: () => undefined,
     });
     const { copies } = this;

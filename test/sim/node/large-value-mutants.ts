@@ -38,7 +38,7 @@ export const largeValueMutants = {
   collectsUploads: {
     why: 'after a restart the garbage collector deletes the pieces of an upload that a committed transaction needs',
     file: 'repl/replica/uploads.js',
-    find: 'this.options.keyspace.spareCells(upload);',
+    find: 'this.options.keyspace.spareCells(upload, slotOfRow(upload.row));',
     replace: '',
     nodes: 5,
     swarm: {},

@@ -3,16 +3,19 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { CounterSums } from '../../../src/commands/sketches/count-min-merge.ts';
-import { LockedWork } from '../../../src/routing/long-work.ts';
+import { FetchedCells } from '../../../src/keyspace/cells/fetched-cells.ts';
+import { LongWrite } from '../../../src/keyspace/cells/long-write.ts';
 import { together } from './company.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
+
+const SETTING = { requestTimeoutMs: 5_000, mostAtOnce: 1_000 };
 
 const INCREMENTS = Array.from({ length: 600 }, (_, i) => [`item${i}`, '3']).flat();
 
 for (const nodes of [3, 5]) {
   scenario(`CMS.MERGE adds large sketches in slices on ${nodes} nodes, and loses no increment`, async (seed) => {
-    const stage = (await Stage.open({ nodes, seed, copyThreshold: 8_192, requestTimeoutMs: 5_000 })).withFastDisks();
+    const stage = (await Stage.open({ nodes, seed, ...SETTING, copyThreshold: 8_192 })).withFastDisks();
     for (const key of ['sum', 'other']) {
       await stage.ask(0, 'CMS.INITBYDIM', key, '40000', '5');
       await stage.ask(0, 'CMS.INCRBY', key, ...INCREMENTS);
@@ -50,11 +53,11 @@ const DOUBLING = "return redis.call('CMS.MERGE', KEYS[1], 1, KEYS[1], 'WEIGHTS',
 
 for (const nodes of [3, 5]) {
   scenario(`CMS.MERGE inside a script or an EXEC runs in slices on ${nodes} nodes, and only once`, async (seed) => {
-    const stage = (await Stage.open({ nodes, seed, copyThreshold: 8_192, requestTimeoutMs: 5_000 })).withFastDisks();
+    const stage = (await Stage.open({ nodes, seed, ...SETTING, copyThreshold: 8_192 })).withFastDisks();
     for (const key of ['a', 'b', 'source']) await stage.ask(0, 'CMS.INITBYDIM', key, '80000', '5');
     await stage.ask(0, 'CMS.INCRBY', 'source', ...INCREMENTS);
     const atOnce = mock.method(CounterSums.prototype, 'add').mock;
-    const written = mock.method(CounterSums.prototype, 'writeTo').mock;
+    const sliced = mock.method(LongWrite.prototype, 'take').mock;
     const query = (key: string): string[] => ['CMS.QUERY', key, 'item7'];
     for (let node = 0; node < nodes; node++) {
       const runs = node + 1;
@@ -68,7 +71,9 @@ for (const nodes of [3, 5]) {
       const script = ['EVAL', `${DOUBLING} -- ${node}`, '1', 'a'];
       assert.equal(await stage.askAll(node, [script, script, query('a')]), `[:${264 * runs}]`);
     }
-    assert.deepEqual([atOnce.callCount(), written.callCount()], [0, 6 * nodes]);
+    // A node without the sketch makes short trial runs on the few pieces that it has fetched.
+    const whole = atOnce.calls.filter((call) => !(call.arguments[0].elements.base instanceof FetchedCells));
+    assert.deepEqual([whole.length, sliced.callCount()], [0, 6 * nodes]);
     const changing = together(
       ['CMS.MERGE', 'a', '1', 'source'],
       ['CMS.INCRBY', 'source', 'item7', '1'],
@@ -81,16 +86,15 @@ for (const nodes of [3, 5]) {
   });
 }
 
-scenario('a long TDIGEST.MERGE runs as long work, with the same result as inside EXEC', async (seed) => {
-  const stage = (await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000 })).withFastDisks();
+scenario('a long TDIGEST.MERGE runs in slices, alone and inside EXEC', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, ...SETTING })).withFastDisks();
   await stage.ask(0, 'TDIGEST.CREATE', 'source', 'COMPRESSION', '2000');
   await stage.ask(0, 'TDIGEST.ADD', 'source', ...Array.from({ length: 11_000 }, (_, i) => `${i}`));
   const sources = ['4', 'source', 'source', 'source', 'source'];
-  const longWork = mock.method(LockedWork.prototype, 'resultOf').mock;
+  const long = mock.method(LongWrite.prototype, 'take').mock;
   await stage.askAll(1, [['MULTI'], ['DEL', 'queued'], ['TDIGEST.MERGE', 'queued', ...sources], ['EXEC']]);
-  assert.equal(longWork.callCount(), 0);
   assert.equal(await stage.ask(1, 'TDIGEST.MERGE', 'alone', ...sources), '+OK');
-  assert.ok(longWork.callCount() > 0);
+  assert.equal(long.callCount(), 2);
   assert.equal(await stage.ask(2, 'DUMP', 'alone'), await stage.ask(2, 'DUMP', 'queued'));
   mock.restoreAll();
 });

@@ -10,6 +10,7 @@ import type { Env, Log, LogFields } from '../../../src/env/env.ts';
 import { assert, must } from '../../../src/util/assert.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
 import { FileManifest } from '../../../src/engine/manifest/file.ts';
+import { MOST_AT_ONCE } from '../../../src/keyspace/cells/long-change.ts';
 import { Node } from '../../../src/node/node.ts';
 import { noProgress } from '../../../src/tools/progress.ts';
 import { repair } from '../../../src/tools/repair.ts';
@@ -79,6 +80,7 @@ export class Machine {
   misses = 0;
   /** The sorted runs that earlier lives have ingested. */
   private ingestedBefore = 0;
+  private mostAtOnce = MOST_AT_ONCE;
   private engine: Engine | undefined;
   life: Life;
   lives = 0;
@@ -119,6 +121,12 @@ export class Machine {
     return this.isOn;
   }
 
+  /** Lets smaller writes count as long, from now on: see `Keyspace.mostAtOnce`. */
+  limitAtOnce(cells: number): void {
+    this.mostAtOnce = cells;
+    if (this.node !== undefined) this.node.server.keyspace.mostAtOnce = cells;
+  }
+
   /** Calls back whenever the product begins to serve. */
   onServing(listener: () => void): void {
     this.listeners.push(listener);
@@ -153,6 +161,7 @@ export class Machine {
       (node) => {
         if (!life.alive) return;
         this.node = node;
+        this.limitAtOnce(this.mostAtOnce);
         this.shrinkTails(node);
         this.controlDetours(node);
         this.ingestedBefore = this.ingestedRuns;

@@ -41,6 +41,8 @@ export class Stage extends SimCluster {
     /** The default is false, because most scenarios cut or slow down a link in order to hold its messages back. */
     takesDetours?: boolean;
     hasSmallPieces?: boolean;
+    /** Lets smaller writes count as long. */
+    mostAtOnce?: number;
     later?: number;
     replicas?: number;
     requestTimeoutMs?: number;
@@ -68,6 +70,7 @@ export class Stage extends SimCluster {
         modules: options.modules?.(index),
       });
       machine.takesDetours = options.takesDetours ?? false;
+      if (options.mostAtOnce !== undefined) machine.limitAtOnce(options.mostAtOnce);
     }
     const first = stage.machines.slice(0, nodes);
     for (const machine of first) machine.start();
@@ -128,8 +131,12 @@ export class Stage extends SimCluster {
     return this.beginAll(index, [words]);
   }
 
-  beginAll(index: number, commands: readonly (readonly string[])[]): Promise<ReplyText | undefined> {
-    return askOnce(this.operator, { target: machineName(index), commands, timeoutMs: ANSWER_MS });
+  beginAll(
+    index: number,
+    commands: readonly (readonly string[])[],
+    timeoutMs = ANSWER_MS,
+  ): Promise<ReplyText | undefined> {
+    return askOnce(this.operator, { target: machineName(index), commands, timeoutMs });
   }
 
   /** The last reply of several commands sent on one connection. */

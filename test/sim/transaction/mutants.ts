@@ -83,8 +83,8 @@ export const transactionMutants = {
   freesLaneEarly: {
     why: 'a lane goes to the next transaction before every row of the last one is written',
     file: 'repl/transactions/transaction.js',
-    find: 'await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
-    replace: 'void onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision));',
+    find: 'await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));',
+    replace: 'void onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));',
     seed: 14,
   },
   appliesAnyway: {

@@ -1,0 +1,78 @@
+/**
+ * What becomes of a long command in a cluster (docs/design/long-writes.md).
+ *
+ * ```
+ * on any usual path   a few of its slices are tried ─▶ they end: it runs in this tick
+ *                                                   ─▶ they do not: IN_PARTS, and nothing has changed
+ * in parts            its slices run, once all its keys are locked
+ * ```
+ */
+
+import { nextAtOnce } from '../commands/sliced.ts';
+import { CellsAhead } from '../keyspace/cells/cells-ahead.ts';
+import { CELLS_PER_SLICE, type LongChange, type Made, type Slices } from '../keyspace/cells/long-change.ts';
+import { LeavesPath, type LongCall, type LongHost } from '../keyspace/cells/long-host.ts';
+import type { LongWrite } from '../keyspace/cells/long-write.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
+import { Miss } from '../keyspace/rows/miss.ts';
+import type { Row } from '../keyspace/rows/row.ts';
+import type { View } from '../keyspace/rows/view.ts';
+import type { GivenRows } from '../keyspace/state/given-rows.ts';
+
+export class LongPaths implements LongHost<View> {
+  /** Set for the run of a transaction in parts. */
+  write: LongWrite | undefined = undefined;
+  /** Whether a long read inside the script or EXEC may take one tick, since it delays only this node and takes no lock. */
+  mayReadAtOnce = false;
+  private readonly keyspace: Keyspace;
+  private readonly given: GivenRows;
+
+  constructor(keyspace: Keyspace, given: GivenRows) {
+    this.keyspace = keyspace;
+    this.given = given;
+  }
+
+  madeFor(view: View, row: Row): Made | undefined {
+    return this.write?.madeFor(view, row);
+  }
+
+  take(view: View, change: LongChange, call: () => LongCall<View>): void {
+    const { write, given } = this;
+    if (write === undefined) {
+      if (change.isCertain || isLong(view, change.make(CellsAhead.discarding(this.keyspace.store)))) this.leave();
+    } else if (given.hasGuessed) {
+      // The transaction locks the keys that it has guessed, and runs again.
+      given.missed ??= new Set();
+      throw new Miss(() => Promise.resolve());
+    } else if (this.mayUpload()) write.take(view, change, call);
+  }
+
+  takeRead(view: View, slices: Slices<unknown>): void {
+    if (this.write !== undefined || this.mayReadAtOnce) return;
+    if (elementsOf(view) > this.keyspace.mostAtOnce && isLong(view, slices)) this.leave();
+  }
+
+  private leave(): void {
+    if (this.mayUpload()) throw new LeavesPath();
+  }
+
+  /** Throws `Miss` while the cluster is switching on the feature that uploads need. */
+  private mayUpload(): boolean {
+    return this.keyspace.features.refusal('string-pieces') === undefined;
+  }
+}
+
+/**
+ * Runs the slices for as long as a command may take. That grows with its collections, because the client's node may have to
+ * fetch all of them. Throws `Miss`.
+ */
+function isLong(view: View, slices: Slices<unknown>): boolean {
+  for (let left = view.mostInPlace(elementsOf(view)); left > 0; left -= CELLS_PER_SLICE)
+    if (nextAtOnce(slices).done === true) return false;
+  slices.return(undefined);
+  return true;
+}
+
+function elementsOf(view: View): number {
+  return view.commandRows().reduce((sum, { elements }) => sum + (elements?.count ?? 0), 0);
+}
