@@ -34,6 +34,7 @@ const FILTERS_CHANCE = 0.1;
 const VECTORS_CHANCE = 0.15;
 const CHANGES_CHANCE = 0.25;
 const ONE_SERVER_CHANCE = 0.2;
+const REWRITES_CHANCE = 0.3;
 const SPREAD_CHANCE = 0.3;
 const HEALING_CHANCE = 0.25;
 /** The share of the seeds with five nodes. */
@@ -60,6 +61,10 @@ export function nodesOfCombination(seed: number): number {
   return new Prng(seed).split('nodes').pick([3, 5]);
 }
 
+export function hasLongWrites(seed: number): boolean {
+  return new Prng(seed).split('long writes').chance(REWRITES_CHANCE);
+}
+
 export function drawCombination(seed: number): Partial<Swarm> {
   const random = new Prng(seed).split('combination');
   const isDurable = random.chance(0.35);
@@ -79,6 +84,8 @@ export function drawCombination(seed: number): Partial<Swarm> {
   if (new Prng(seed).split('vectors').chance(VECTORS_CHANCE)) drawn.push('vectors');
   if (new Prng(seed).split('changes').chance(CHANGES_CHANCE)) drawn.push('changes');
   if (new Prng(seed).split('one server').chance(ONE_SERVER_CHANCE)) drawn.push('one-server');
+  // Its values are durable, and would fill a cache.
+  if (hasLongWrites(seed) && !drawn.includes('cache')) drawn.push('rewrites');
   const gathers = nodesOfCombination(seed) === 5 && new Prng(seed).split('gathering').chance(GATHERING_CHANCE);
   // Gathering and these two episodes need transactions. Without a majority nothing is evicted, so a minority could not write.
   const needsAccounts = gathers || episodes.includes('shrink') || episodes.includes('backup');

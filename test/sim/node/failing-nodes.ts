@@ -1,5 +1,6 @@
 /** Makes one node or link at a time fail, and lets it recover before the next one does. */
 
+import type { CellsAhead } from '../../../src/keyspace/cells/cells-ahead.ts';
 import { distinctReplicas } from '../../../src/cluster/replicas.ts';
 import type { Topology } from '../../../src/cluster/topology.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
@@ -37,6 +38,8 @@ export class FailingNodes {
   private readonly life: Life;
   /** How often the backlog's slot has begun to move to each machine. */
   private readonly arrivals = new Map<Machine, number>();
+  /** The whole copies of the backlog that each machine has begun. Long writes of other keys make copies by design. */
+  private readonly copies = new Map<Machine, CellsAhead[]>();
 
   /** Each function returns once it has removed its fault. */
   private readonly faults: Readonly<Record<FailureName, (victim: Machine) => Promise<void>>> = {
@@ -126,7 +129,10 @@ export class FailingNodes {
 
   async run(names: readonly FailureName[]): Promise<void> {
     const { world } = this;
-    for (const machine of world.machines) this.countArrivals(machine);
+    for (const machine of world.machines) {
+      this.countArrivals(machine);
+      this.watchCopies(machine);
+    }
     for (const name of names) {
       for (const company of world.companies) company.prolong();
       await this.sleep(400, 700);
@@ -158,15 +164,28 @@ export class FailingNodes {
     });
   }
 
+  private watchCopies(machine: Machine): void {
+    const keyspace = machine.node?.server.keyspace;
+    if (keyspace === undefined) return;
+    const copies: CellsAhead[] = [];
+    this.copies.set(machine, copies);
+    const begin = keyspace.cellsAhead.bind(keyspace);
+    keyspace.cellsAhead = (...args) => {
+      const cells = begin(...args);
+      if (Buffer.from(cells.head).includes(BACKLOG)) copies.push(cells);
+      return cells;
+    };
+  }
+
   /**
    * A replica that is behind must fetch only what it lacks. One that has restarted may not know what it has applied last.
    * A node needs one whole copy each time that gathering moves the slot to it.
    */
   private checkCopies(failure: FailureName): void {
     for (const machine of this.world.machines) {
-      const { name, node, lives } = machine;
+      const { name, lives } = machine;
       const needed = BACKLOG_LENGTH * (this.arrivals.get(machine) ?? 0);
-      const copied = (node && clusterOf(node)?.copies.counts.elementsCopied) ?? 0;
+      const copied = (this.copies.get(machine) ?? []).reduce((sum, { count }) => sum + count, 0);
       if (lives === 1 && copied >= needed + BACKLOG_LENGTH / 2)
         this.world.violation(`${name} has copied ${copied} elements after ${failure}`);
     }

@@ -4,9 +4,10 @@ import { UNHEALTHY_MS } from '../../../src/cluster/bus-silence.ts';
 import { noFaults } from '../disk.ts';
 import { Prng } from '../prng.ts';
 import type { Call } from './call-log.ts';
-import { drawCombination } from './combination.ts';
+import { drawCombination, hasLongWrites } from './combination.ts';
 import { calmNetwork } from './network-faults.ts';
 import { type CompanyName, type FailureName, failures, type Swarm } from './swarm.ts';
+import { mayMeetLongWrite } from './rewrites-company.ts';
 
 /** Zones of one region: each way takes 2.25 ms, plus a jitter with a mean of 0.25 ms. */
 const NETWORK = { ...calmNetwork(), baseUs: 2_250, jitterUs: 250 };
@@ -15,6 +16,9 @@ const MAX_WAIT_MS = 50 * ROUND_TRIP_MS;
 
 /** Each short absence of a node is a false alarm, which doubles the patience with it. Finding it late takes two patiences. */
 const MAX_FLAPPING_WAIT_MS = MAX_WAIT_MS + 2 * UNHEALTHY_MS;
+
+/** A long write takes a round trip for every few parts, and waits for earlier ones of its key. Reads of that key do not. */
+const MAX_LONG_WRITE_MS = 2_000;
 
 /** Every run has `services`, `broadcasts` and one of these. The other workloads administer the cluster, or expect refusals. */
 const COMPANIES: readonly CompanyName[] = [
@@ -55,13 +59,16 @@ export function drawOneFailure(seed: number, nodes: number, only?: FailureName):
   if (drawn[0] === 'flapping') drawn.reverse();
   const chosen = drawn.map((name) => only ?? name);
   const joins = chosen.includes('cutInDuringJoin');
+  const isLong = hasLongWrites(seed);
   return {
     ...drawCombination(seed),
     failures: chosen,
     joins,
     nodes: nodes + Number(joins),
     takesDetours: true,
-    companies: ['services', 'broadcasts', random.pick(COMPANIES)],
+    companies: [...(isLong ? (['rewrites'] as const) : []), 'services', 'broadcasts', random.pick(COMPANIES)],
+    // Long writes switch uploads on. Under a lower threshold, each padded value would then be uploaded.
+    ...(isLong ? { copyThreshold: 4_096 } : {}),
     network: NETWORK,
     disk: { ...noFaults(), slowness: 0.1 },
     thinkMs: 200,
@@ -91,7 +98,7 @@ export function offencesOf(calls: readonly Call[], outages: readonly Outage[]): 
   return calls.flatMap((call) => {
     const waitMs = call.endMs - call.startMs - call.blockMs;
     const error = call.reply === undefined ? 'no reply' : /^-[A-Z]+/.exec(call.reply)?.[0];
-    if (error === undefined && waitMs <= MAX_WAIT_MS) return [];
+    if (error === undefined && waitMs <= (mayMeetLongWrite(call) ? MAX_LONG_WRITE_MS : MAX_WAIT_MS)) return [];
     const met = outages.filter(({ startMs, recoveredMs }) => call.endMs >= startMs && call.startMs <= recoveredMs);
     if (met.some((outage) => excuses(outage, call))) return [];
     const [outage] = met;

@@ -60,6 +60,8 @@ import { FailingNodes, WARM_UP_MS } from './failing-nodes.ts';
 import { type Offence, offencesOf, type Outage } from './one-failure.ts';
 import { ServicesCompany } from './services-company.ts';
 import { OneServerCompany } from './one-server-company.ts';
+import { FEW_AT_ONCE, RewritesCompany } from './rewrites-company.ts';
+import { abandonedCells } from './abandoned-cells.ts';
 
 export interface SceneOptions {
   readonly seed: number;
@@ -128,6 +130,7 @@ const companyOf = {
   flushes: FlushesCompany,
   pieces: PiecesCompany,
   churn: ChurnCompany,
+  rewrites: RewritesCompany,
   queries: QueriesCompany,
   policies: PoliciesCompany,
   cache: CacheCompany,
@@ -271,6 +274,8 @@ class Scene extends SimCluster {
         const judged = this.swarm.losesWrites ? [] : this.companies;
         for (const company of judged) await this.loop.settle(company.finish(this.auditor));
         await this.converge();
+        if (this.swarm.companies.includes('rewrites'))
+          for (const left of await abandonedCells(this, 'long:')) this.violation(left);
         await masters.finish(this.swarm.failures && this.failing.outages);
         // What was deleted must not be back.
         if (this.swarm.purges) await this.readFinally();
@@ -341,6 +346,7 @@ class Scene extends SimCluster {
     for (const machine of this.machines) {
       machine.diskFaultsAtStart = { ...swarm.disk };
       machine.disk.faults = { ...swarm.disk };
+      if (swarm.companies.includes('rewrites')) machine.limitAtOnce(FEW_AT_ONCE);
     }
     for (const client of this.clients) client.start();
     for (const company of this.companies) company.start();

@@ -39,6 +39,7 @@ export type CompanyName =
   | 'services'
   | 'broadcasts'
   | 'one-server'
+  | 'rewrites'
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
