@@ -31,7 +31,7 @@ const GARBAGE_BATCH_CELLS = 500;
  * More cells than this are removed with one range delete. That has a cost: every lookup checks the range until it is
  * flushed to an SSTable.
  */
-const DELETED_ONE_BY_ONE = 10_000;
+export const DELETED_ONE_BY_ONE = 10_000;
 
 /**
  * A string with this many pieces is removed at once, with a range delete. A client can overwrite such strings much
@@ -68,10 +68,14 @@ export function endCells(batch: Batch, before: Head, head: Uint8Array, headLengt
 
 /** Adds the garbage record for the cells that `before` refers to. */
 function putGarbage(batch: Batch, before: Head, head: Uint8Array, headLength: number): void {
-  const count = countOf(before);
+  batch.put(garbageKey(before.generation, head, headLength), garbageValue(countOf(before)));
+}
+
+/** Returns the value of the garbage record for so many elements. */
+export function garbageValue(count: number): Uint8Array {
   let value = NOTHING;
   if (count > DELETED_ONE_BY_ONE) writeStamp((value = new Uint8Array(8)), 0, count);
-  batch.put(garbageKey(before.generation, head, headLength), value);
+  return value;
 }
 
 function countOf({ bytes, valueStart }: Head): number {

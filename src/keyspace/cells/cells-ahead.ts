@@ -8,7 +8,7 @@
 import { EMPTY } from '../../util/bytes.ts';
 import type { Batch, Store } from '../../engine/store.ts';
 import type { Version } from '../versions/version.ts';
-import { garbageKey } from './cell-garbage.ts';
+import { DELETED_ONE_BY_ONE, garbageKey, garbageValue } from './cell-garbage.ts';
 import {
   type CellChanges,
   CellElements,
@@ -45,6 +45,8 @@ export class CellsAhead implements CellWriter {
   private readonly store: Store;
   private readonly batch: Batch;
   private sliceBytes = 0;
+  /** Whether the garbage record says that the cells are many, so that one range delete removes them. */
+  private isKnownLarge = false;
 
   /**
    * `head` is the row's head key, which the caller has copied. `generation` is a fresh stamp. `version` is the version
@@ -108,6 +110,10 @@ export class CellsAhead implements CellWriter {
   /** Writes what was added since the last call. Throws `EngineError`. */
   write(): void {
     if (this.batch.count === 0) return;
+    if (this.count > DELETED_ONE_BY_ONE && !this.isKnownLarge) {
+      this.isKnownLarge = true;
+      this.batch.put(garbageKey(this.generation, this.head, this.headLength), garbageValue(this.count));
+    }
     if (this.generation !== 0) this.store.write(this.batch);
     this.sliceBytes += this.batch.byteLength;
     this.batch.clear();
