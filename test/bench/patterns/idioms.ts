@@ -98,7 +98,11 @@ export const IDIOMS = {
     },
   },
   leaderboard: {
-    fill: ({ redis, any }) => redis.pipeline([['ZADD', 'scores', ...times(20_000, (i) => [any(1e6), i]).flat()]]),
+    // A longer ZADD would be uploaded, and the release of that upload would count as work of the steps.
+    fill: ({ redis, any }) =>
+      redis.pipeline(
+        times(2, (part) => ['ZADD', 'scores', ...times(10_000, (i) => [any(1e6), 10_000 * part + i]).flat()]),
+      ),
     async step({ redis, any }) {
       const id = any(20_000);
       await redis.call('ZINCRBY', 'scores', 5, id);
