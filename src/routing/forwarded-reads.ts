@@ -38,6 +38,7 @@ import type { Client } from '../dispatch/client.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import type { SeveralRowsDeps } from './cluster-deps.ts';
 import type { Server } from '../dispatch/server-state.ts';
+import { asksForParts } from './large-values.ts';
 
 /** The first byte of a forwarded read. */
 export const READ_FORMAT = 5;
@@ -165,7 +166,7 @@ export class ForwardedReads {
     const standIn = standInFor(this.server, { isResp3, database: call.database });
     const made = isAlone ? this.readAlone(standIn, call, read) : this.readSeveral(standIn, call, mayStream);
     void made.then((run) => {
-      const isTooLong = ranBytes(run) > MAX_CARRIED_BYTES;
+      const isTooLong = asksForParts(run.reply) || ranBytes(run) > MAX_CARRIED_BYTES;
       if (isTooLong) discardStreams(run.reply);
       else if (mayStream) run.reply = this.runs.streams.keep(run.reply);
       if (!isTooLong) this.server.publisher.announce(run, isCompact);

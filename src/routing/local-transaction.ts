@@ -154,7 +154,8 @@ export class LocalTransaction {
     const made = this.byKey?.resultOn(states) ?? handler.runRows(calls, client, states, ZERO_VERSION, options);
     // The writes of such a run only show the next transactions of its batch which elements they will need.
     if (cells?.isIncomplete === true) return 'writes' in made ? made.writes : made;
-    const isOfOthers = handler.given.hasGuessed || handler.view.rowCount < states.size;
+    const isComplete = 'writes' in made && !handler.needsParts;
+    const isOfOthers = handler.given.hasGuessed || (isComplete && handler.view.rowCount < states.size);
     if (isOfOthers && states.size > 0) for (const call of calls) if (isScript(call.command)) roaming.note(call);
     if (this.seemsToRead && handler.hasStaged)
       for (const call of calls) if (isScript(call.command)) deps.traits.noteWriter(call);

@@ -6,6 +6,8 @@
  *                                                   ─▶ they do not: IN_PARTS, and nothing has changed
  * in parts            its slices run, once all its keys are locked
  * ```
+ *
+ * A slow script or EXEC leaves its path in the same way, so that it stops only the node of its client.
  */
 
 import { nextAtOnce } from '../commands/sliced.ts';
@@ -18,6 +20,7 @@ import { Miss } from '../keyspace/rows/miss.ts';
 import type { Row } from '../keyspace/rows/row.ts';
 import type { View } from '../keyspace/rows/view.ts';
 import type { GivenRows } from '../keyspace/state/given-rows.ts';
+import type { TimeLimit } from './time-limit.ts';
 
 export class LongPaths implements LongHost<View> {
   /** Set for the run of a transaction in parts. */
@@ -26,8 +29,10 @@ export class LongPaths implements LongHost<View> {
   mayReadAtOnce = false;
   private readonly keyspace: Keyspace;
   private readonly given: GivenRows;
+  private readonly limit: TimeLimit;
 
-  constructor(keyspace: Keyspace, given: GivenRows) {
+  constructor(keyspace: Keyspace, given: GivenRows, limit: TimeLimit) {
+    this.limit = limit;
     this.keyspace = keyspace;
     this.given = given;
   }
@@ -50,6 +55,10 @@ export class LongPaths implements LongHost<View> {
   takeRead(view: View, slices: Slices<unknown>): void {
     if (this.write !== undefined || this.mayReadAtOnce) return;
     if (elementsOf(view) > this.keyspace.mostAtOnce && isLong(view, slices)) this.leave();
+  }
+
+  checkTime(nowUs: number): void {
+    if (this.write === undefined && !this.mayReadAtOnce && this.limit.isOver(nowUs)) this.leave();
   }
 
   private leave(): void {

@@ -52,6 +52,8 @@ import { NO_UPLOADS } from './write-in-parts.ts';
 import { type RowPolicies, NO_ROW_POLICIES } from '../keyspace/state/row-policies.ts';
 import { isPlainKey } from './plain-keys.ts';
 import { WatchedStreams } from './watched-streams.ts';
+import { TimeLimit } from './time-limit.ts';
+import type { Machine } from '../dispatch/machine.ts';
 
 /** A command with its arguments and the logical database that it runs in. */
 export interface RowCommand {
@@ -151,6 +153,7 @@ export interface HandlingServer {
   readonly notify: NotifyFeed;
   readonly following: Following;
   readonly collector: Collector;
+  readonly machine: Pick<Machine, 'cpu'>;
 }
 
 export class RowHandler {
@@ -162,6 +165,7 @@ export class RowHandler {
   wanted: WholeWanted | undefined = undefined;
   private readonly policies: RowPolicies;
   private readonly longPaths: LongPaths;
+  private readonly timeLimit: TimeLimit;
   /**
    * Whether the last command threw an exception, in which case its changes are discarded. It stays false for a script
    * that writes and then returns an error.
@@ -189,7 +193,8 @@ export class RowHandler {
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace, copyThreshold);
-    this.longPaths = new LongPaths(keyspace, this.given);
+    this.timeLimit = new TimeLimit(server.machine);
+    this.longPaths = new LongPaths(keyspace, this.given, this.timeLimit);
     this.watchedStreams = watchedStreams;
     this.server = server;
   }
@@ -238,7 +243,7 @@ export class RowHandler {
     const startUs = env.clock.monotonicUs();
     view.database = call.database;
     view.expiryMs = following.expiryMs(client, call.command, view.nowMs);
-    run.reply = this.replyOf(run, call, client);
+    run.reply = this.replyOf(run, call, client, startUs);
     this.workUs += run.workUs = env.clock.monotonicUs() - startUs;
     return this.fault === undefined ? run : this.dropped(this.fault);
   }
@@ -283,10 +288,11 @@ export class RowHandler {
     }
   }
 
-  private replyOf(run: Run, { command, args }: RowCommand, { context }: Client): Reply {
+  private replyOf(run: Run, { command, args }: RowCommand, { context }: Client, startUs: number): Reply {
     this.threw = false;
     budget.isOn = true;
     try {
+      this.view.long?.checkTime?.(startUs);
       checkArguments(args);
       const reply = this.server.collector.run(run, this.view, command, args, context, 'queues') as Reply;
       this.replyBytes = checkReply(reply, this.replyBytes);
@@ -378,6 +384,7 @@ export class RowHandler {
     longPaths.write = long;
     longPaths.mayReadAtOnce = mayReadAtOnce;
     this.view.long = longPaths;
+    this.timeLimit.clear();
   }
 
   /** Whether all commands since `begin` must be discarded, and run as a transaction in parts. */

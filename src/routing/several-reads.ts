@@ -36,6 +36,7 @@ import type { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
 import type { AnyCommand, Client } from '../dispatch/client.ts';
 import { equalVersions } from '../keyspace/versions/version.ts';
 import { SnapshotRead } from './snapshot-read.ts';
+import { isStandIn } from '../dispatch/no-connection.ts';
 
 /** How many times a frequently changing collection is read from this node's copy before it is fetched whole. */
 const MAX_TRIES = 3;
@@ -182,7 +183,6 @@ export class SeveralReads {
       handler.begin(database);
       handler.given.guess = (row) => ({ value: states.get(row) });
       const run = ownReplies(handler.run({ command, args: part, database }, client));
-      this.host.server.publisher.announce(run);
       runs.push(run);
       try {
         replyBytes = checkReply(run.reply, replyBytes);
@@ -201,6 +201,7 @@ export class SeveralReads {
     const { handler } = this.runs;
     handler.begin(call.database, call.mayStream);
     for (const [row, state] of states) handler.given.give(row, state);
+    if (call.command.runs !== undefined && isStandIn(client)) handler.watchLength();
     const run = handler.run(call, client);
     const { wanted, given } = handler;
     if (wanted !== undefined) return { missed: undefined, wanted };

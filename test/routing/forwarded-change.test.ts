@@ -52,6 +52,7 @@ void test('replies of a change that waits for its replicas are in memory of thei
     env: { ...server.env, clock },
     notify: server.notify,
     collector: server.collector,
+    machine: server.machine,
   });
   const call = (...words: string[]) => {
     const command = listCommands.find(({ name }) => name === words[0]) as AnyCommand;

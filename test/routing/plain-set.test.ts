@@ -30,6 +30,7 @@ void test('the state of a SET is the same by both ways', () => {
       env: { ...server.env, clock },
       notify: server.notify,
       collector: server.collector,
+      machine: server.machine,
     },
     undefined,
     policies,

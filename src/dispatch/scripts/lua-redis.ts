@@ -32,6 +32,8 @@ export interface ScriptWorld {
   /** Whether the script's user may run a command. Returns undefined if there is no such command. */
   mayCall(words: Args): boolean | undefined;
   log(level: number, text: string): void;
+  /** Called now and then while the script runs without pauses. Throws whatever must end it. */
+  checkTime?(nowUs: number): void;
 }
 
 /** A command has missed a block before it staged anything: it may simply be called again. */

@@ -55,12 +55,13 @@ export class LuaRunState implements ScriptRun {
     random.seed(seed);
     this.randomHigh = random.high;
     this.randomLow = random.low;
-    this.watch.begin(world?.mayRest === true);
+    this.watch.begin(world);
   }
 
   /** The run is over: lets go of all that belongs to it. */
   end(): void {
     this.world = undefined;
+    this.watch.end();
     this.keys = this.argv = undefined;
     if (!this.deeds.isEmpty) this.deeds = new Deeds();
   }

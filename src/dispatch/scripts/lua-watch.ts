@@ -14,6 +14,7 @@ import { run, type Watch } from '../../lua/run-state.ts';
 import { ScriptStopped } from '../handler-faults.ts';
 import { budget } from '../../util/budget.ts';
 import { LuaMemory, type Gauge } from './lua-memory.ts';
+import type { ScriptWorld } from './lua-redis.ts';
 
 /** How long a script runs in its plain form, if it can change to the other one. */
 const PLAIN_MS = 3;
@@ -41,9 +42,12 @@ export interface WatchOptions {
   maxStringBytes(): number;
 }
 
+type WatchedWorld = Pick<ScriptWorld, 'mayRest' | 'checkTime'>;
+
 export class ScriptWatch implements Watch {
   private readonly options: WatchOptions;
   private readonly memory = new LuaMemory();
+  private world: WatchedWorld | undefined = undefined;
   private isPausable = false;
   /** Whether it may pause. */
   private mayRest = false;
@@ -63,8 +67,10 @@ export class ScriptWatch implements Watch {
   }
 
   /** A script starts. */
-  begin(mayRest: boolean): void {
+  begin(world: WatchedWorld | undefined): void {
     const { options } = this;
+    const mayRest = world?.mayRest === true;
+    this.world = world;
     const limitMs = options.limitMs();
     const nowUs = options.clock.monotonicUs();
     this.isPausable = false;
@@ -75,6 +81,10 @@ export class ScriptWatch implements Watch {
     this.measuredUs = this.startUs = nowUs;
     this.endUs = limitMs > 0 ? nowUs + limitMs * 1000 : Number.POSITIVE_INFINITY;
     this.dueUs = mayRest ? nowUs + PLAIN_MS * 1000 : this.endUs;
+  }
+
+  end(): void {
+    this.world = undefined;
   }
 
   nowUs(): number {
@@ -104,12 +114,21 @@ export class ScriptWatch implements Watch {
       if (nowUs > this.dueUs && (nowUs > this.endUs || this.hasWorked(PLAIN_MS, nowUs))) throw new FormChange('time');
       return;
     }
+    this.checkTime(nowUs);
+  }
+
+  private checkTime(nowUs: number): void {
+    try {
+      this.world?.checkTime?.(nowUs);
+    } catch (thrown) {
+      throw new Fatal(thrown);
+    }
     if (nowUs > this.endUs) throw new Fatal(new ScriptStopped());
   }
 
   isDue(): boolean {
     const nowUs = this.measure();
-    if (nowUs > this.endUs) throw new Fatal(new ScriptStopped());
+    this.checkTime(nowUs);
     return nowUs > this.dueUs && this.mayRest;
   }
 

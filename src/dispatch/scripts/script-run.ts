@@ -222,6 +222,7 @@ class CallingScript implements ScriptWorld {
     this.client.protocol = resp;
     const { pace } = known;
     const startUs = pace.isNextTimed() ? env.clock.monotonicUs() : -1;
+    if (startUs >= 0) this.checkTime(startUs);
     const reply = this.answer(known, args);
     keyUses.after(this.client, known.command, args, reply);
     const bytes = Array.isArray(reply) ? checkReply(reply) : 0;
@@ -229,6 +230,10 @@ class CallingScript implements ScriptWorld {
     if (startUs >= 0) pace.tookUs = env.clock.monotonicUs() - startUs;
     this.note(known, args, reply);
     return reply;
+  }
+
+  checkTime(nowUs: number): void {
+    this.view.long?.checkTime?.(nowUs);
   }
 
   private refusal(known: KnownCommand, args: Args): ErrorReply | undefined {

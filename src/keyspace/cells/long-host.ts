@@ -20,6 +20,8 @@ export interface LongHost<View> {
   take(view: View, change: LongChange, call: () => LongCall<View>): void;
   /** Like `take`, before a read inside a script or an EXEC that would run in these slices if it were alone. */
   takeRead?(view: View, slices: Slices<unknown>): void;
+  /** Called now and then while a script runs. It may end the run like `take`. */
+  checkTime?(nowUs: number): void;
 }
 
 /** Ends a run on a path that cannot make a long write. It is no error, so that a script cannot catch it. */

@@ -19,6 +19,7 @@ import type { RunDeps } from '../client-command.ts';
 import { DamagedCopy, MIN_LARGE_BYTES, ownReplies } from '../row-handler.ts';
 import type { BatchedCommand } from './pipeline-order.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
+import { isStandIn } from '../../dispatch/no-connection.ts';
 
 /** A row whose state the commands of a batch replace one after another. */
 export interface RunRow {
@@ -121,7 +122,7 @@ export class CommandRunner {
     handler.begin(call.database, !isComposed && largest > MAX_VALUE_BYTES);
     for (const { row, state } of rows) handler.given.give(row, state);
     handler.given.cells = cells;
-    if (isComposed) handler.watchLength({ mayReadAtOnce: true });
+    if (isComposed) handler.watchLength({ mayReadAtOnce: !isStandIn(client) });
     const ran = group ? handler.runEach(group.calls, client) : handler.run(call, client);
     const reply = runsOf(ran)[0]?.reply;
     if (cells?.isIncomplete === true) {

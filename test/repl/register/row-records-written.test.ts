@@ -175,6 +175,7 @@ function byAccept(): string[] {
     env: { ...server.env, clock },
     notify: server.notify,
     collector: server.collector,
+    machine: server.machine,
   });
   const table = new CommandTable([...stringCommands, ...keyCommands, ...COLLECTIONS]);
   const journal = new Journal(store);

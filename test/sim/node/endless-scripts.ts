@@ -13,9 +13,9 @@ export function stopEndlessScripts(): void {
   const { prototype } = ScriptWatch;
   const { begin, nowUs } = Object.getOwnPropertyDescriptors(prototype);
   let looks = 0;
-  prototype.begin = function (this: ScriptWatch, mayRest): void {
+  prototype.begin = function (this: ScriptWatch, world): void {
     looks = 0;
-    begin.value?.call(this, mayRest);
+    begin.value?.call(this, world);
   };
   prototype.nowUs = function (this: ScriptWatch): number {
     return (nowUs.value?.call(this) ?? 0) + Math.max(0, ++looks - MAX_LOOKS) * 1_000_000;
