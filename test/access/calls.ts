@@ -22,6 +22,9 @@ export interface TableEntry {
   readonly name: string;
   readonly isAdmin: boolean;
   readonly hasKeys: boolean;
+  /** True also for a command on whole databases. */
+  readonly usesKeys: boolean;
+  readonly complexity: string;
   readonly flags: readonly CommandFlag[];
   readonly syntax: string | undefined;
 }
@@ -35,6 +38,8 @@ export function commandTable(): TableEntry[] {
       name,
       isAdmin: categoriesOf(command).includes('admin'),
       hasKeys: command.keys !== undefined,
+      usesKeys: command.access !== 'none',
+      complexity: command.doc.complexity,
       flags: command.flags,
       syntax: command.syntax,
     }));

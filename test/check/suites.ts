@@ -120,6 +120,12 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'simulated',
     runs: ['--seeds 5'],
   }),
+  ticks: program({
+    about: 'the cells and bytes that each simulated node handles in one tick, for every heavy command',
+    path: 'test/sim/ticks/main',
+    lane: 'simulated',
+    runs: [''],
+  }),
   'sim:effects': program({
     about: 'what clients observe on every path of a write, against a standalone node',
     path: 'test/sim/effects/main',

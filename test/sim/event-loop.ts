@@ -85,6 +85,7 @@ export class EventLoop {
   #order = 0;
   #foreground = 0;
   #events = 0;
+  #ticks = 0;
   #halted = false;
   /** What is added to virtual time to get the wall clock; a simulation may change it at any time. */
   wallOffsetMs = 1_700_000_000_000;
@@ -101,6 +102,10 @@ export class EventLoop {
 
   get nowUs(): number {
     return this.#nowUs;
+  }
+
+  get tickCount(): number {
+    return this.#ticks;
   }
 
   get eventCount(): number {
@@ -215,6 +220,7 @@ export class EventLoop {
   /** The callbacks of one tick: the events that are ready, and then those of `atTickEnd`. */
   *#tick(): Generator<() => void> {
     const readyUs = this.#nowUs;
+    this.#ticks++;
     for (;;) {
       this.#dropCancelled();
       const event = this.#heap.first;
@@ -246,6 +252,10 @@ export class Life implements Timers {
     this.#loop = loop;
   }
 
+  get tickCount(): number {
+    return this.#loop.tickCount;
+  }
+
   get alive(): boolean {
     return this.#alive;
   }
@@ -274,8 +284,14 @@ export class Life implements Timers {
   run(callback: () => void): void {
     if (!this.#alive) return;
     if (this.#frozen) this.#backlog.push(callback);
-    else callback();
+    else {
+      this.note();
+      callback();
+    }
   }
+
+  /** Called whenever this process begins to run. A meter may replace it. */
+  note(): void {}
 
   after(delayMs: number, callback: () => void): Timer {
     let cancelled = false;

@@ -26,6 +26,7 @@ export interface Shape {
   readonly nodes: number;
   readonly replicas: number;
   readonly flags?: readonly string[];
+  readonly mostAtOnce?: number;
 }
 
 export class Rig {

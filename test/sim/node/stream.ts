@@ -215,6 +215,7 @@ export class Endpoint implements Connection {
       if (this.events === undefined && !this.isClosed) return;
       if (host.isFrozen || this.isPaused || !this.life.alive) return;
       this.pieces.shift();
+      this.life.note();
       this.take(piece.bytes);
       // What a process does because of one piece comes before the next one.
       if (this.pieces.length > 0) {
