@@ -44,5 +44,9 @@ export function labelOf(key: Uint8Array): bigint {
 export function keyOfLabel(label: bigint): Uint8Array {
   const key = positionKey(Number(label / LABELS_PER_POSITION));
   const fraction = Number(label % LABELS_PER_POSITION);
-  return fraction === 0 ? key : Uint8Array.of(...key, fraction >> 8, fraction & 0xff);
+  if (fraction === 0) return key;
+  const longer = new Uint8Array(POSITION_BYTES + 2);
+  longer.set(key);
+  longer.set([fraction >> 8, fraction & 0xff], POSITION_BYTES);
+  return longer;
 }
