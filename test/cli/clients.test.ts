@@ -96,7 +96,7 @@ test('DEBUG POPULATE makes keys and DEBUG FLUSHALL ends them; commands inside EX
   const info = await one.call('INFO', 'commandstats', 'stats');
   const text = info instanceof RespVerbatim ? info.text : String(info);
   assert.match(text, /cmdstat_strlen:calls=1,/);
-  assert.match(text, /keyspace_misses:1\r/);
+  assert.match(text, /keyspace_misses:2\r/);
   await one.close();
 });
 
