@@ -7,7 +7,7 @@
  *
  * Invariants:
  * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
- * - An upload sends at most one part per tick, and a replica has at most about WINDOW_PARTS parts unanswered.
+ * - An upload sends at most one part per tick, and a replica has at most about WINDOW_PARTS full parts unanswered, or twice as many small ones.
  */
 
 import { ByteWriter } from '../../util/byte-cursor.ts';
@@ -62,7 +62,7 @@ export interface UploadedValue {
 /** A replica that receives an upload. */
 interface Target {
   readonly member: MemberId;
-  /** The total size in bytes of the parts that were sent to this replica and are not answered yet. */
+  /** The bytes of the parts that this replica has not answered yet. Each counts as at least half a full part. */
   unanswered: number;
   hasFailed: boolean;
 }
@@ -164,11 +164,13 @@ class UploadRun {
 
   private sendTo(targets: readonly Target[], part: ByteWriter): void {
     const payload = part.written();
+    // A part of small elements has few bytes, but is as much work. A replica stores all parts that have arrived in one tick.
+    const weight = Math.max(payload.length, Math.ceil(this.partBytes / 2));
     for (const target of targets) {
       if (target.hasFailed) continue;
-      target.unanswered += payload.length;
+      target.unanswered += weight;
       this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) => {
-        target.unanswered -= payload.length;
+        target.unanswered -= weight;
         if (answer === undefined) target.hasFailed = true;
         this.wake();
       });
