@@ -9,7 +9,7 @@ import type { Args } from '../args.ts';
 import { typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError } from '../errors.ts';
-import { fieldKeyAt, fieldsAt, fieldsOf, type HashFields } from './hash-fields.ts';
+import { fieldKeyAt, fieldsOf, HashFields } from './hash-fields.ts';
 import { type Condition, expireOptions, fieldDeadlineOf } from './hash-options.ts';
 import { hashCommand, hashDoc } from './hash-plain.ts';
 import { parseInt64 } from '../number.ts';
@@ -19,6 +19,7 @@ import type { EventRule } from '../events.ts';
 import { FIELDS, WHEN, usage } from '../syntax-words.ts';
 import { affectsFields } from './hash-events.ts';
 import { counted, inSteps, type Steps } from './in-steps.ts';
+import { lookups } from './lookups.ts';
 
 /** The reply for each field. */
 const answer = { NO_FIELD: -2, NO_DEADLINE: -1, NOT_MET: 0, SET: 1, DELETED: 2 } as const;
@@ -80,7 +81,17 @@ function ttl(words: string, summary: string, unit: ExpiryUnit): Command {
     flags: ['readonly', 'fast'],
     access: 'read',
     doc: hashDoc(summary, '7.4.0', 'O(N) for N fields'),
-    run: (view, args) => readDeadlines(view, args, unit),
+    ...lookups(
+      rowType.HASH,
+      (elements, args, { expiryMs, nowMs }) => {
+        const fields = elements && new HashFields(elements, expiryMs);
+        return (i) => {
+          const key = fieldKeyAt(args, i);
+          return fields?.get(key) === undefined ? answer.NO_FIELD : shown(fields.deadline(key), unit, nowMs);
+        };
+      },
+      firstFieldOf,
+    ),
   });
 }
 
@@ -130,17 +141,6 @@ export function endAt(fields: HashFields, key: Uint8Array, deadlineMs: number, n
   if (deadlineMs > nowMs) fields.setDeadline(key, deadlineMs);
   else fields.delete(key);
   return deadlineMs > nowMs;
-}
-
-function readDeadlines(view: View, args: Args, unit: ExpiryUnit): Reply {
-  const fields = fieldsAt(view, args);
-  const answers: Reply[] = [];
-  for (let i = firstFieldOf(args); i < args.count; i++) {
-    const key = fieldKeyAt(args, i);
-    if (fields?.get(key) === undefined) answers.push(answer.NO_FIELD);
-    else answers.push(shown(fields.deadline(key), unit, view.nowMs));
-  }
-  return answers;
 }
 
 function shown(deadlineMs: number, unit: ExpiryUnit, nowMs: number): number {

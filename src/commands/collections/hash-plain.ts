@@ -6,10 +6,11 @@ import type { Args } from '../args.ts';
 import { commandsOf, docsOf, typedRowAt } from './collection-row.ts';
 import type { Command } from '../command.ts';
 import { CommandError, wrongArity } from '../errors.ts';
-import { fieldKeyAt, fieldsAt, fieldsOf, fieldsToFill } from './hash-fields.ts';
+import { fieldKeyAt, fieldsAt, fieldsOf, fieldsToFill, HashFields } from './hash-fields.ts';
 import { OK, type Reply } from '../reply.ts';
 import { affectsFields, writesFields } from './hash-events.ts';
 import { inSteps } from './in-steps.ts';
+import { lookups } from './lookups.ts';
 
 export const hashCommand = commandsOf('hash');
 export const hashDoc = docsOf('hash');
@@ -67,7 +68,10 @@ export const plainHashCommands: readonly Command[] = [
     flags: ['readonly', 'fast'],
     access: 'read',
     doc: hashDoc('Returns the values of several fields.', '2.0.0', 'O(N) for N fields'),
-    run: getMany,
+    ...lookups(rowType.HASH, (elements, args, { expiryMs }) => {
+      const fields = elements && new HashFields(elements, expiryMs);
+      return (i) => fields?.get(fieldKeyAt(args, i)) ?? null;
+    }),
   }),
   hashCommand({
     name: 'hdel',
@@ -127,13 +131,6 @@ function setIfAbsent(view: View, args: Args): Reply {
   if (fields.get(key) !== undefined) return 0;
   fields.set(key, args.at(3));
   return 1;
-}
-
-function getMany(view: View, args: Args): Reply {
-  const fields = fieldsAt(view, args);
-  const values: Reply[] = [];
-  for (let i = 2; i < args.count; i++) values.push(fields?.get(fieldKeyAt(args, i)) ?? null);
-  return values;
 }
 
 function remove(view: View, args: Args): Reply {

@@ -19,6 +19,7 @@ import type { Sliced } from '../sliced.ts';
 import { each, type PutEvent, type TouchedRow } from '../events.ts';
 import { inSetOrder, smallIntegersOf } from './set-order.ts';
 import { inSteps } from './in-steps.ts';
+import { lookups } from './lookups.ts';
 
 export const plainSetCommands: readonly Command[] = [
   setCommand({
@@ -60,7 +61,7 @@ export const plainSetCommands: readonly Command[] = [
     flags: ['readonly', 'fast'],
     access: 'read',
     doc: setDoc('Checks for each of several members whether it is in a set.', '6.2.0', 'O(N) for N members'),
-    run: areMembers,
+    ...lookups(rowType.SET, (members, args) => (i) => Number(members?.has(ELEMENT, memberKeyAt(args, i)) === true)),
   }),
   setCommand({
     name: 'scard',
@@ -129,13 +130,6 @@ function remove(view: View, args: Args): Reply {
   for (let i = 2; i < args.count; i++) if (members.delete(ELEMENT, memberKeyAt(args, i))) removed++;
   view.removeIfEmpty(row);
   return removed;
-}
-
-function areMembers(view: View, args: Args): Reply {
-  const members = membersAt(view, args);
-  const replies: Reply[] = [];
-  for (let i = 2; i < args.count; i++) replies.push(Number(members?.has(ELEMENT, memberKeyAt(args, i)) === true));
-  return replies;
 }
 
 function all(view: View, args: Args): Reply {

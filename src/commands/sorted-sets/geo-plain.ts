@@ -10,9 +10,10 @@ import { distanceText, geoCommand, geoDoc, placeAt, placeOfMember, placeReply, u
 import { optionName, syntaxError } from '../options.ts';
 import { NULL_ARRAY, type Reply } from '../reply.ts';
 import { putScore } from './sorted-set-plain.ts';
-import { sortedSetAt, sortedSetToFill } from './sorted-set-row.ts';
+import { SortedSet, sortedSetAt, sortedSetToFill } from './sorted-set-row.ts';
 import { each } from '../events.ts';
 import { afterOptions, inSteps } from '../collections/in-steps.ts';
+import { lookups } from '../collections/lookups.ts';
 
 export const plainGeoCommands: readonly Command[] = [
   geoCommand({
@@ -33,7 +34,7 @@ export const plainGeoCommands: readonly Command[] = [
     flags: ['readonly'],
     access: 'read',
     doc: geoDoc('Returns the coordinates of members.', '3.2.0', 'O(N) for N members'),
-    run: (view, args) => eachMember(view, args, NULL_ARRAY, placeReply),
+    ...eachMember(NULL_ARRAY, placeReply),
   }),
   geoCommand({
     name: 'geodist',
@@ -51,7 +52,7 @@ export const plainGeoCommands: readonly Command[] = [
     flags: ['readonly'],
     access: 'read',
     doc: geoDoc('Returns the positions of members as geohashes.', '3.2.0', 'O(log(N)) for each member'),
-    run: (view, args) => eachMember(view, args, null, geohashText),
+    ...eachMember(null, geohashText),
   }),
 ];
 
@@ -81,14 +82,14 @@ function add(view: View, args: Args): Reply {
   return given.has('CH') ? added + changed : added;
 }
 
-function eachMember(view: View, args: Args, absent: Reply, show: (place: Place) => Reply): Reply {
-  const set = sortedSetAt(view, args, 1);
-  const replies: Reply[] = [];
-  for (let i = 2; i < args.count; i++) {
-    const place = set === undefined ? undefined : placeOfMember(set, args.at(i));
-    replies.push(place === undefined ? absent : show(place));
-  }
-  return replies;
+function eachMember(absent: Reply, show: (place: Place) => Reply): ReturnType<typeof lookups> {
+  return lookups(rowType.SORTED_SET, (elements, args) => {
+    const set = elements && new SortedSet(elements);
+    return (i) => {
+      const place = set && placeOfMember(set, args.at(i));
+      return place === undefined ? absent : show(place);
+    };
+  });
 }
 
 function distance(view: View, args: Args): Reply {

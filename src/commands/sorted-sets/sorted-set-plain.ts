@@ -12,6 +12,7 @@ import { SortedSet, sortedSetAt, sortedSetCommand, sortedSetDoc, sortedSetToFill
 import { scoreAt } from './sorted-set-words.ts';
 import { each, hasWord } from '../events.ts';
 import { inSteps, type Items } from '../collections/in-steps.ts';
+import { lookups } from '../collections/lookups.ts';
 
 export const plainSortedSetCommands: readonly Command[] = [
   sortedSetCommand({
@@ -64,7 +65,10 @@ export const plainSortedSetCommands: readonly Command[] = [
     flags: ['readonly', 'fast'],
     access: 'read',
     doc: sortedSetDoc('Returns the scores of several members.', '6.2.0', 'O(N) for N members'),
-    run: scores,
+    ...lookups(rowType.SORTED_SET, (elements, args) => {
+      const set = elements && new SortedSet(elements);
+      return (i) => scoreReply(set?.score(args.at(i)));
+    }),
   }),
   sortedSetCommand({
     name: 'zcard',
@@ -80,13 +84,6 @@ export const plainSortedSetCommands: readonly Command[] = [
 
 function scoreReply(score: number | undefined): Reply {
   return score === undefined ? null : new DoubleReply(score);
-}
-
-function scores(view: View, args: Args): Reply {
-  const set = sortedSetAt(view, args, 1);
-  const replies: Reply[] = [];
-  for (let i = 2; i < args.count; i++) replies.push(scoreReply(set?.score(args.at(i))));
-  return replies;
 }
 
 function remove(view: View, args: Args): Reply {
