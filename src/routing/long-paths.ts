@@ -7,7 +7,8 @@
  * in parts            its slices run, once all its keys are locked
  * ```
  *
- * A slow script or EXEC leaves its path in the same way, so that it stops only the node of its client.
+ * A slow script or EXEC leaves its path in the same way, so that it stops only the node of its client. So does a command
+ * with very many arguments that has no slices.
  */
 
 import { nextAtOnce } from '../commands/sliced.ts';
@@ -53,12 +54,21 @@ export class LongPaths implements LongHost<View> {
   }
 
   takeRead(view: View, slices: Slices<unknown>): void {
-    if (this.write !== undefined || this.mayReadAtOnce) return;
-    if (elementsOf(view) > this.keyspace.mostAtOnce && isLong(view, slices)) this.leave();
+    if (this.isShared && elementsOf(view) > this.keyspace.mostAtOnce && isLong(view, slices)) this.leave();
+  }
+
+  takeUnsliced(): void {
+    // In parts, an eventual write would need a majority.
+    if (this.isShared && !this.given.isEventual) this.leave();
   }
 
   checkTime(nowUs: number): void {
-    if (this.write === undefined && !this.mayReadAtOnce && this.limit.isOver(nowUs)) this.leave();
+    if (this.isShared && this.limit.isOver(nowUs)) this.leave();
+  }
+
+  /** Whether the run may be at another node than its client's, or beside the commands of other clients. */
+  private get isShared(): boolean {
+    return this.write === undefined && !this.mayReadAtOnce;
   }
 
   private leave(): void {

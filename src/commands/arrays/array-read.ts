@@ -23,7 +23,9 @@ import {
   type RangeRead,
   spanAt,
 } from './array-row.ts';
-import { indexIn, MAX_LENGTH, type Span, type SparseArray, widthOf } from './sparse-array.ts';
+import { indexIn, MAX_LENGTH, type Span, SparseArray, widthOf } from './sparse-array.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
+import { lookups } from '../collections/lookups.ts';
 
 /** As in Redis, since ARGETRANGE also returns the empty positions. */
 const MAX_RANGE = 1_000_000;
@@ -40,16 +42,24 @@ function lookup(
     arity,
     flags: ['readonly', 'fast'],
     access: 'read',
-    doc: arrayDoc(summary, arity > 0 ? 'O(1)' : 'O(N) for N indexes'),
+    doc: arrayDoc(summary),
     run: (view, args) => read(arrayOf(view, args), args),
   });
 }
 
 export const readCommands: readonly Command[] = [
   lookup('arget key index:i', 3, 'Returns an element.', (array, args) => valueAt(array, indexAt(args, 2))),
-  lookup('armget key index:i...', -3, 'Returns elements.', (array, args) =>
-    Array.from({ length: args.count - 2 }, (_, i) => valueAt(array, indexAt(args, 2 + i))),
-  ),
+  arrayCommand({
+    ...usage('armget key index:i...'),
+    arity: -3,
+    flags: ['readonly', 'fast'],
+    access: 'read',
+    doc: arrayDoc('Returns elements.', 'O(N) for N indexes'),
+    ...lookups(rowType.ARRAY, (elements, args) => {
+      const array = elements && new SparseArray(elements);
+      return (i) => valueAt(array, indexAt(args, i));
+    }),
+  }),
   lookup('arlen key', 2, 'Returns the highest index plus one.', (array) => indexReply(array?.length ?? 0n)),
   lookup('arcount key', 2, 'Returns the number of elements.', (array) => array?.count ?? 0),
   lookup('arnext key', 2, 'Returns the index at which ARINSERT writes next.', nextIndex),

@@ -5,7 +5,7 @@ import type { View } from '../../keyspace/rows/view.ts';
 import { budget } from '../../util/budget.ts';
 import { copyOf } from '../../util/bytes.ts';
 import type { Args } from '../args.ts';
-import type { Command, CommandFlag, Run } from '../command.ts';
+import type { Command, CommandFlag } from '../command.ts';
 import { CommandError } from '../errors.ts';
 import { each } from '../events.ts';
 import { requireFeature } from '../features.ts';
@@ -14,14 +14,22 @@ import type { Reply } from '../reply.ts';
 import { usage } from '../syntax-words.ts';
 import { arityError, arrayCommand, arrayDoc, arrayOf, indexAt, indexReply, integerAt, spanAt } from './array-row.ts';
 import { ascending, indexIn, MAX_LENGTH, type Span, SparseArray } from './sparse-array.ts';
+import { type Handler, inSteps, type Steps } from '../collections/in-steps.ts';
 
-function write(words: string, arity: number, flags: readonly CommandFlag[], summary: string, run: Run): Command {
+function write(
+  words: string,
+  arity: number,
+  flags: readonly CommandFlag[],
+  summary: string,
+  run: Handler,
+  steps?: Omit<Steps, 'type'>,
+): Command {
   const { name, syntax } = usage(words);
   return arrayCommand({
     name,
     syntax,
     arity,
-    run,
+    ...(steps === undefined ? { run } : inSteps({ type: rowType.ARRAY, ...steps }, run)),
     flags: ['write', ...flags],
     access: 'update',
     keyFlags: name.startsWith('ardel') ? 'RW delete' : 'RW update',
@@ -32,16 +40,27 @@ function write(words: string, arity: number, flags: readonly CommandFlag[], summ
 
 export const writeCommands: readonly Command[] = [
   write('arset key index:i value...', -4, ['denyoom', 'fast'], 'Sets consecutive elements.', set),
-  write('armset key (index:i value)...', -4, ['denyoom', 'fast'], 'Sets elements at any indexes.', setMany),
-  write('arinsert key value...', -3, ['denyoom', 'fast'], 'Sets elements at the cursor, and advances it.', insert),
+  write('armset key (index:i value)...', -4, ['denyoom', 'fast'], 'Sets elements at any indexes.', setMany, {
+    width: 2,
+    reply: 'sum',
+  }),
+  write('arinsert key value...', -3, ['denyoom', 'fast'], 'Sets elements at the cursor, and advances it.', insert, {
+    reply: 'last',
+  }),
   write('arring key size:i value...', -4, ['denyoom'], 'Inserts elements into a ring buffer.', ring),
   write('arseek key index:i', 3, ['fast'], 'Moves the cursor of ARINSERT and ARRING.', seek),
-  write('ardel key index:i...', -3, ['fast'], 'Deletes elements.', (view, args) =>
-    remove(
-      view,
-      args,
-      groupsOf(args, 1, (i) => ({ first: indexAt(args, i), last: indexAt(args, i) })),
-    ),
+  write(
+    'ardel key index:i...',
+    -3,
+    ['fast'],
+    'Deletes elements.',
+    (view, args) =>
+      remove(
+        view,
+        args,
+        groupsOf(args, 1, (i) => ({ first: indexAt(args, i), last: indexAt(args, i) })),
+      ),
+    { reply: 'sum' },
   ),
   write('ardelrange key (start:i end:i)...', -4, [], 'Deletes the elements in ranges.', (view, args) =>
     remove(

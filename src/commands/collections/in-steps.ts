@@ -34,7 +34,7 @@ export interface Steps {
   readonly reply: 'sum' | 'each' | 'last';
 }
 
-type Handler = (view: View, args: Args, context: Context) => Reply;
+export type Handler = (view: View, args: Args, context: Context) => Reply;
 
 /** No command has more words than this around its items. */
 const MAX_OPTION_WORDS = 12;

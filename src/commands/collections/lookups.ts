@@ -10,6 +10,7 @@ import { ownBytes, type Reply } from '../reply.ts';
 import { ReplyRows } from '../reply-rows.ts';
 import { elementsAt, isLarge, SLICED_FROM } from './collection-row.ts';
 import { readSnapshot, whenLoaded } from './collection-snapshot.ts';
+import { CELLS_PER_SLICE } from '../../keyspace/cells/long-change.ts';
 
 /** Returns the function that answers for the item in argument i. The elements are undefined if the key does not exist. */
 type Open = (elements: Elements | undefined, args: Args, view: View) => (i: number) => Reply;
@@ -32,8 +33,10 @@ export function lookups(
       readSnapshot(view, rowAt(view, args, 1), function* (elements) {
         const answer = yield* whenLoaded(() => open(elements, args, view));
         const replies = new ReplyRows(view, context);
-        for (let i = firstOf(args); i < args.count; i++)
-          yield* replies.addAll([yield* whenLoaded(() => ownBytes(answer(i)))]);
+        for (let i = firstOf(args); i < args.count; i++) {
+          replies.add(yield* whenLoaded(() => ownBytes(answer(i))));
+          if (replies.isDue || i % CELLS_PER_SLICE === 0) yield* replies.rest();
+        }
         return replies.finish();
       }),
   };

@@ -108,6 +108,8 @@ export const geoSearchCommands: readonly Command[] = [
 function bothRadius(words: string, arity: number, summary: string, form: Form): readonly Command[] {
   const { name, syntax: centre } = usage(words);
   const syntax = `${centre} radius:d ${UNIT} ${WITH_PLACE} ${COUNT_ANY} ${ORDER}`;
+  const read = reading(form);
+  const storesNothing = (args: Args): boolean => WITH_STORED.find(args).length === 1;
   return [
     geoCommand({
       name,
@@ -119,8 +121,10 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       keys: WITH_STORED,
       access: 'transaction',
       spansTicks: true,
+      readOnlyForm: (args) => (storesNothing(args) ? `${name}_ro` : undefined),
       doc: geoDoc(summary, '3.2.0', COMPLEXITY),
-      run: (view, args) => search(view, args, form),
+      ...read,
+      isLong: (view, args) => storesNothing(args) && read.isLong(view, args),
     }),
     geoCommand({
       name: `${name}_ro`,
@@ -310,7 +314,7 @@ function search(view: View, args: Args, form: Form): Reply {
   return inOneGo(matchesOf(set, request)).map((match) => matchReply(match, request));
 }
 
-/** The handlers of a search that stores nothing. */
+/** The handlers of a search. Only one that stores nothing may run in slices. */
 function reading(form: Form): Required<Pick<Command, 'run' | 'isLong' | 'runSliced'>> {
   return {
     run: (view, args) => search(view, args, form),

@@ -100,6 +100,7 @@ function callOnRows(view: View, command: AnyCommand, args: Args, context: Client
   view.maySpanTicks = command.spansTicks === true && long !== undefined && !view.hasLinkedRow;
   if (command.isLong !== undefined && long?.takeRead !== undefined && command.isLong(view, args))
     long.takeRead(view, (command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));
+  else if (args.count > view.keyspace.mostAtOnce && command.spansTicks !== true) long?.takeUnsliced?.();
   if (!view.maySpanTicks) return callHandler(view, command, args, context);
   view.args = args;
   try {

@@ -20,6 +20,8 @@ export interface LongHost<View> {
   take(view: View, change: LongChange, call: () => LongCall<View>): void;
   /** Like `take`, before a read inside a script or an EXEC that would run in these slices if it were alone. */
   takeRead?(view: View, slices: Slices<unknown>): void;
+  /** Called before a command with very many arguments that has no slices. It may end the run like `take`. */
+  takeUnsliced?(): void;
   /** Called now and then while a script runs. It may end the run like `take`. */
   checkTime?(nowUs: number): void;
 }
