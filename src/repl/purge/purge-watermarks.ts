@@ -35,6 +35,7 @@ export class PurgeWatermarks {
   /** A purge sends one request for each replica set, and a large cluster has hundreds of them at each node. */
   private readonly writes = new SharedWrite(() => this.write());
   private clusterId = '';
+  private isClosed = false;
 
   /**
    * `inForce` holds the purge watermark in effect for each slot. The caller shares the array, and this class updates it
@@ -92,7 +93,7 @@ export class PurgeWatermarks {
    * Returns false if this node has no record of having agreed.
    */
   async enforce(slots: readonly SlotRange[], floor: number): Promise<boolean> {
-    if (!this.hasAgreed(slots, floor)) return false;
+    if (this.isClosed || !this.hasAgreed(slots, floor)) return false;
     const { clusterId } = this;
     raise(this.confirmed, slots, floor);
     await this.writes.request();
@@ -100,6 +101,12 @@ export class PurgeWatermarks {
     if (this.clusterId !== clusterId) return false;
     raise(this.inForce, slots, floor);
     return true;
+  }
+
+  /** Takes no further watermark. Returns the slots whose watermark may be higher at the next start than it is now. */
+  close(): number[] {
+    this.isClosed = true;
+    return [...this.confirmed.keys()].filter((slot) => this.confirmed[slot] !== this.inForce[slot]);
   }
 
   private async write(): Promise<void> {

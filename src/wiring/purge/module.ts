@@ -86,6 +86,10 @@ export const purgeModule = defineClusterModule({
       start() {
         hasStarted = true;
       },
+      close() {
+        // The trees are saved next, and must not hold tombstones that are gone at the next start.
+        for (const slot of floors.close()) trees.changedInBulk(slot);
+      },
     };
   },
 });

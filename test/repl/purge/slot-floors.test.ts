@@ -54,3 +54,13 @@ void test('a failed write fails all requests that shared it, and no later one', 
   await floors.agree(only(3), 7);
   assert.ok(open(values).hasAgreed(only(3), 7));
 });
+
+void test('closing names the slots whose watermark is being stored, and takes no further one', async () => {
+  const floors = open(new SlowValues());
+  await floors.agree([{ from: 0, end: 3 }], 7);
+  await floors.enforce(only(0), 7);
+  const enforcing = floors.enforce(only(1), 7);
+  assert.deepEqual(floors.close(), [1]);
+  assert.equal(await floors.enforce(only(2), 7), false);
+  await enforcing;
+});
