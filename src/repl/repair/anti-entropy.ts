@@ -119,6 +119,8 @@ export class AntiEntropy {
     const { topology } = view;
     const hasCrashed = !this.open.load(values.getValue(OPEN_SLOTS)) && topology !== undefined;
     if (hasCrashed) this.open.openAll(topology, view.self);
+    // The last stop may have stored a newer topology after the open slots.
+    else if (topology !== undefined) this.open.closeLost(topology);
     this.core = new SchedulerCore({
       open: this.open,
       ranges: this.table,

@@ -124,20 +124,21 @@ export class OpenSlots {
       // others.
       for (const id of current) if (id !== self && (isGained || self < id)) this.open(id, from, end);
     }
-    for (const member of this.members) this.closeLost(member, next);
+    this.closeLost(next);
   }
 
   /**
-   * Cancels the pending comparisons of `member` in slots of which it is no longer a replica. The member may never be
+   * Cancels the pending comparisons of each member in slots of which it is no longer a replica. The member may never be
    * reachable again, so they would stay pending forever.
    */
-  private closeLost(member: MemberId, { slots }: Topology): void {
-    const open = this.byMember.get(member);
-    for (const { from, end, entry } of stretchesOf(slots)) {
-      const { current, incoming } = entry.replicas;
-      if (!current.includes(member) && !incoming.includes(member)) open?.fill(0, from, end);
+  closeLost({ slots }: Topology): void {
+    for (const [member, open] of this.byMember) {
+      for (const { from, end, entry } of stretchesOf(slots)) {
+        const { current, incoming } = entry.replicas;
+        if (!current.includes(member) && !incoming.includes(member)) open.fill(0, from, end);
+      }
+      this.close(member, []);
     }
-    this.close(member, []);
   }
 
   /**

@@ -153,6 +153,17 @@ void test('what a member does not own any more is forgotten, whether it can be r
   assert.equal(open.size, 0);
 });
 
+void test('stored slots that a member has lost during the stop are forgotten', () => {
+  const [, done] = moved(moved(clusterOf(4), [5, 6], [1, 2, 3])[1], [5], [1, 2, 4]);
+  const open = new OpenSlots();
+  open.open(3, 5, 7);
+  open.closeLost(done);
+  assert.deepEqual(
+    open.ranges(() => true),
+    [{ from: 6, end: 7 }],
+  );
+});
+
 void test('a member that missed writes while it lost a slot is compared if the move is cancelled', () => {
   const [, three] = moved(clusterOf(4), [5], [1, 2, 3]);
   const [begun] = moved(three, [5], [1, 2, 4]);
