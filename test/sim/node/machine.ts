@@ -37,6 +37,8 @@ export interface MachineWorld {
   note(event: string): void;
   /** Something that must never happen did. */
   violation(what: string): void;
+  /** Whether its faults may leave a node's own write without a majority until its deadline. */
+  readonly mayTimeOut?: boolean;
 }
 
 /** After `power cut after a flush` the product must assume that writes are lost, but none is. */
@@ -59,6 +61,9 @@ const RESTART_AFTER_FATAL_MS = 50;
 
 /** A node does so when it finds that its directory is an older copy. */
 const ENDED_BY_ITSELF = 'has ended by itself';
+
+/** A node cannot repeat such a push without risking a duplicate, so it must report it. */
+const UNCERTAIN_PUSH = /may not have been pushed back .*"reason":"UNCERTAIN /;
 
 const OLDER_COPY = /this node is shutting down.*is an older copy/;
 
@@ -380,6 +385,7 @@ export class Machine {
     return (
       ((this.hasHadDiskFaults || this.disk.isCorrupted) && DISK_ERRORS.test(message)) ||
       (this.disk.hasShownLimit && line.includes('the disk is full')) ||
+      (this.world.mayTimeOut === true && UNCERTAIN_PUSH.test(line)) ||
       (this.disk !== this.firstDisk && OLDER_COPY.test(line))
     );
   }

@@ -187,6 +187,7 @@ export async function runScene(options: SceneOptions): Promise<SceneResult> {
 }
 
 class Scene extends SimCluster {
+  readonly mayTimeOut: boolean;
   private readonly options: SceneOptions;
   private readonly swarm: Swarm;
   private readonly clients: SimClient[] = [];
@@ -212,6 +213,7 @@ class Scene extends SimCluster {
   constructor(options: SceneOptions, swarm: Swarm, formation: Formation | undefined) {
     const root = new Prng(options.seed);
     super(options.seed, { random: root.split('scene') });
+    this.mayTimeOut = swarm.failures === undefined;
     this.options = options;
     this.swarm = swarm;
     this.loop.wallOffsetMs += formation?.ms ?? 0;
