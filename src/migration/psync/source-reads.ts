@@ -21,6 +21,7 @@ import type { Abilities } from './abilities.ts';
 import { CHUNK_BYTES } from './output.ts';
 import { FOLLOWER_READ } from './reads/command.ts';
 import { imageForm, type KeyImage, type Part, wireImageRequest, wireKeyImage } from './reads/key-image.ts';
+import { tickEnd } from '../../env/env.ts';
 
 const READS_AT_ONCE = 128;
 const SCAN_COUNT = 1_000;
@@ -152,7 +153,7 @@ export class SourceReads {
       while (reply.left > 0) {
         const at = reply.length - reply.left;
         await fill(reply, bytes.subarray(at, at + CHUNK_BYTES));
-        await this.deps.job.rest();
+        await Promise.all([this.deps.job.rest(), tickEnd(this.deps.server.env.timers)]);
       }
       return bytes;
     } finally {

@@ -11,6 +11,7 @@ import { Stage } from '../node/stage.ts';
 import { Prng } from '../prng.ts';
 import { excessOf, MOST_AT_ONCE, SIZE, STRING_BYTES } from './bounds.ts';
 import { takeBusiestTicks } from './tick-meter.ts';
+import { PART_ELEMENTS } from '../../../src/links/crdt/parts.ts';
 
 const PART = 500;
 const KEYS = ['hash', 'zset', 'list', 'string'];
@@ -38,11 +39,15 @@ async function fill(stage: Stage): Promise<void> {
   await stage.loop.advance(1_000);
 }
 
-async function assertSliced(machines: readonly Machine[], work: () => Promise<unknown>): Promise<void> {
+async function assertSliced(
+  machines: readonly Machine[],
+  work: () => Promise<unknown>,
+  mostCells?: number,
+): Promise<void> {
   takeBusiestTicks(machines);
   await work();
   assert.deepEqual(
-    takeBusiestTicks(machines).map(excessOf),
+    takeBusiestTicks(machines).map((tick) => excessOf(tick, mostCells)),
     machines.map(() => undefined),
   );
 }
@@ -141,24 +146,22 @@ scenario('large keys move to a new member in slices', async (seed) => {
   assert.ok(KEYS.some((key) => stage.replicasOf(key).includes(3)));
 });
 
-{
-  const prefix = 'crdt:';
-  scenario(`a new centre gets large keys with the prefix "${prefix}" in slices`, async (seed) => {
-    const world = new World(seed);
-    const a = await world.open('a', { isCluster: true, appendfsync: 'everysec' });
-    const b = await world.open('b', { appendfsync: 'everysec', directives: { 'data-centre': 'b' } });
-    const machines = [...a.machines, ...b.machines];
-    for (const { node } of machines) must(node, 'it serves').server.keyspace.mostAtOnce = MOST_AT_ONCE;
-    for (const command of fillers(prefix).filter(([name]) => name === 'HSET' || name === 'ZADD'))
-      await world.insist(a, ...command);
-    await assertSliced(machines, async () => {
-      await world.link(b, a);
-      await world.until('the keys arrive', async () => (await world.ask(b, 'ZCARD', `${prefix}zset`)) === SIZE);
-      await world.insist(a, 'DEL', `${prefix}hash`, `${prefix}zset`);
-      await world.until(
-        'the keys go',
-        async () => (await world.ask(b, 'EXISTS', `${prefix}hash`, `${prefix}zset`)) === 0,
-      );
-    });
-  });
-}
+/** A centre merges one part in a tick, and reads or writes up to this many cells for each of its elements. */
+const MERGE_CELLS = 10;
+
+scenario('a new centre gets large linked keys in slices', async (seed) => {
+  const world = new World(seed);
+  const a = await world.open('a', { isCluster: true, appendfsync: 'everysec' });
+  const b = await world.open('b', { appendfsync: 'everysec', directives: { 'data-centre': 'b' } });
+  const machines = [...a.machines, ...b.machines];
+  for (const { node } of machines) must(node, 'it serves').server.keyspace.mostAtOnce = MOST_AT_ONCE;
+  for (const command of fillers('crdt:').filter(([name]) => name === 'HSET' || name === 'ZADD'))
+    await world.insist(a, ...command);
+  const linkAndDelete = async (): Promise<void> => {
+    await world.link(b, a);
+    await world.until('the keys arrive', async () => (await world.ask(b, 'ZCARD', 'crdt:zset')) === SIZE);
+    await world.insist(a, 'DEL', 'crdt:hash', 'crdt:zset');
+    await world.until('the keys go', async () => (await world.ask(b, 'EXISTS', 'crdt:hash', 'crdt:zset')) === 0);
+  };
+  await assertSliced(machines, linkAndDelete, MERGE_CELLS * PART_ELEMENTS);
+});

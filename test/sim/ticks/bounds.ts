@@ -12,7 +12,7 @@ const MOST_CELLS = 5_000;
 const MOST_BYTES = 4 << 20;
 
 /** Returns what exceeds its bound, or undefined. */
-export function excessOf({ cells, bytes }: TickWork): string | undefined {
-  const parts = [cells > MOST_CELLS ? `${cells} cells` : '', bytes > MOST_BYTES ? `${bytes} bytes` : ''];
+export function excessOf({ cells, bytes }: TickWork, mostCells = MOST_CELLS): string | undefined {
+  const parts = [cells > mostCells ? `${cells} cells` : '', bytes > MOST_BYTES ? `${bytes} bytes` : ''];
   return parts.filter((part) => part !== '').join(' and ') || undefined;
 }

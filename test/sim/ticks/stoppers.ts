@@ -19,4 +19,34 @@ export const STOPPERS: readonly Stopper[] = [
     stops: 'home',
     why: 'The commands of an EXEC or a script see one another, so some of them run in one tick.',
   },
+  {
+    cases: [/^(?:MSETNX|MSETEX|PFMERGE|PFCOUNT|LMPOP|BLPOP|BRPOP|WATCH) .*\[@/],
+    stops: 'home',
+    why: 'What they do with one key depends on all the others.',
+  },
+  {
+    cases: [/^(?:ARSET|ARRING|BF\.(?:MADD|INSERT)|CF\.INSERT(?:NX)?|TOPK\.(?:ADD|INCRBY|QUERY)) .*\[/],
+    stops: 'home',
+    why: 'They have no slices. With very many items they leave their usual path.',
+  },
+  {
+    cases: [/^(?:DIGEST|FT\.DICTDUMP|XINFO STREAM|MEMORY USAGE) /],
+    stops: 'home',
+    why: 'These rare reads have no slices.',
+  },
+  {
+    cases: [/^(?:GETDEL|GETSET|GETEX) /, /^SET .* GET$/],
+    stops: 'any node',
+    why: 'The coordinator reads a string of up to 32 times `cluster-copy-threshold` at once. A longer one is streamed.',
+  },
+  {
+    cases: [/^(?:APPEND|SETRANGE) /, /^DELEX .* IFDNE /, /^(?:ARDELRANGE|ARRING) /, /^SORT .* BY /],
+    stops: 'any node',
+    why: 'They have no slices, and their few arguments do not show the coordinator that they are long.',
+  },
+  {
+    cases: [/^SUNION \[/],
+    stops: 'any node',
+    why: 'Each replica reads its keys of such a read for one request.',
+  },
 ];
