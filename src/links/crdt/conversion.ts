@@ -23,7 +23,15 @@ import { decodeSiblings } from '../../keyspace/versions/sibling-codec.ts';
 import { type SiblingRow, soleSibling } from '../../keyspace/versions/siblings.ts';
 import { kindToWrite, writeDeadline } from './element-writes.ts';
 import { ZERO } from './decimal.ts';
-import { addedBy, adoptedEntries, type Entries, type Entry, removeEntries, writeEntry } from './entries.ts';
+import {
+  addedBy,
+  adoptedEntries,
+  type Entries,
+  type Entry,
+  newestWrite,
+  removeEntries,
+  writeEntry,
+} from './entries.ts';
 import { isSingle, kindOfType, shownValue } from './kinds.ts';
 import { dropTag, type LinkedElement, LinkedRow } from './linked-row.ts';
 import { entriesOfSiblings } from './sibling-entries.ts';
@@ -114,8 +122,20 @@ export function withoutRivalAdditions(linked: LinkedRow, { kind, entries }: Link
   });
   if (!hasRival) return entries;
   const modified = maxOf(entries.map(({ last }) => last));
-  const total = shownValue(kind, entries) as Uint8Array;
+  const total = shownValue(kind, withoutContainedAdditions(entries, linked.stamp)) as Uint8Array;
   return writeEntry(removeEntries(entries, linked.stamp), linked.centre.id, modified + 1, total);
+}
+
+/**
+ * A converted value may have met additions that it contains, and whose centre has not replaced them yet. A total of both would
+ * keep them twice for ever.
+ */
+function withoutContainedAdditions(entries: Entries, stamp: number): Entries {
+  const write = newestWrite(entries);
+  if (write?.isAdopted !== true) return entries;
+  return entries.flatMap((entry) =>
+    entry !== write && entry.run <= write.run ? removeEntries([entry], stamp) : entry,
+  );
 }
 
 /** Converts a linked row to the ordinary format if its policy has been removed. Returns true if it did. */

@@ -129,6 +129,31 @@ void test('when a policy is set again, the later value of a counter wins, and no
   }
 });
 
+void test('no addition counts twice if a converted counter meets its own additions, and then another converted one', async () => {
+  for (const counter of COUNTERS) {
+    const centres = makeCentres(3);
+    const [linked, later, earlier] = centres as [TestCentre, TestCentre, TestCentre];
+    await linked.run(...counter.add(100));
+    await settle(centres);
+    for (const [centre, amount] of [
+      [earlier, 1],
+      [later, 10],
+    ] as const) {
+      advance(centres, 10);
+      centre.unlink();
+      await centre.run(...counter.add(amount));
+      centre.link();
+    }
+    for (const from of centres) for (const to of centres) if (from !== to) await from.rows.mark(rowOf('k'), to.id);
+    for (const from of [linked, earlier]) {
+      const { payload } = must(await from.read('k', later), 'a part');
+      await later.rows.merge(rowOf('k'), payload, { from: from.id, agreed: from.nowMs * STAMPS_PER_MS });
+    }
+    await settle(centres);
+    for (const centre of centres) assert.equal(Number(await centre.run(...counter.read)), 110);
+  }
+});
+
 void test('additions to a key that is older than its policy count, also before the key has arrived', async () => {
   const centres = twoCentres();
   const [here, there] = centres;
