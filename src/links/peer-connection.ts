@@ -94,11 +94,14 @@ export class PeerConnection {
     channel.close();
   }
 
-  /** Gives up the channel for rows after one of its calls has failed. */
+  /**
+   * Gives up the channel for rows after one of its calls has failed. A comparison loses its channel too, because it would wait
+   * minutes for a peer that has lost power.
+   */
   broken(channel: Channel, error: unknown): void {
     if (channel !== this.greeted) return;
     this.greeted = undefined;
-    this.release(channel);
+    for (const each of this.channels) this.release(each);
     this.fail(error);
   }
 
