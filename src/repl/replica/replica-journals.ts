@@ -48,6 +48,7 @@ import type { ClaimTable } from './claim-table.ts';
 import { type Hooks, hook, type Hooked } from '../../util/hooks.ts';
 import type { DurableValues } from '../../schema/durable-values.ts';
 import { WideHomes } from './wide-homes.ts';
+import { distinctReplicas } from '../../cluster/replicas.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 256;
@@ -88,7 +89,7 @@ export interface ReplicaJournalsDeps extends EntryRowsDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly promises: PromiseTable;
   readonly claims: ClaimTable;
-  readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs'>;
+  readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs' | 'self'>;
 }
 
 /** The leases of this node, which act on what happens to the journals at its replica. */
@@ -507,13 +508,29 @@ export class ReplicaJournals implements RowListener {
     const span = this.spanOf(slot, journal, entry);
     const blocker = isNew ? this.canOpen(slot, journal.id, span) : undefined;
     if (blocker !== undefined || entry === undefined || isHeld) return blocker;
-    for (const row of entry.writes.keys()) {
+    const own = this.ownPartOf(entry);
+    for (const row of own.writes.keys()) {
       const each = slotOfRow(row);
       const isCovered = span?.has(each) === true && (isNew || this.openFor(each) === open);
       if (!isCovered || !votesOn(each)) return 'lacking';
       if (compareVersions(entry.version, this.deps.promises.highestOfRows(each)) < 0) return 'lacking';
     }
-    return this.entries.canRepeat(entry) ?? this.entries.canWrite(entry);
+    return this.entries.canRepeat(own) ?? this.entries.canWrite(own);
+  }
+
+  /**
+   * Returns the entry without the rows of which this node is no replica. If only a wide journal's home slot moves here, its
+   * revocation may need this node's vote on the last entry. A majority of the home's current replicas must vote too, and has
+   * the rows.
+   */
+  private ownPartOf(entry: Entry): Entry {
+    if (entry.was.length === 0) return entry;
+    const { topology, self } = this.deps.view;
+    const isOwn = ([row]: [RowName, unknown]): boolean => {
+      const replicas = topology?.slots[slotOfRow(row)]?.replicas;
+      return replicas === undefined || distinctReplicas(replicas).includes(self);
+    };
+    return { ...entry, writes: new Map([...entry.writes].filter(isOwn)) };
   }
 
   private resolve(open: Open, written: Entry): void {

@@ -5,11 +5,14 @@ import { type Move, planMoves } from '../../../src/cluster/topology.ts';
 import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
-import { rowOf } from './inside.ts';
+import { partsOf, rowOf } from './inside.ts';
 import { fillList, LeaseLoad, LISTS, MAX_WAIT_MS } from './lease-load.ts';
 import type { Machine } from './machine.ts';
 import { repliesTo } from './round-trips.ts';
 import { scenario } from './scenario.ts';
+import { Stage } from './stage.ts';
+import { WideSpans } from '../../../src/repl/replica/span.ts';
+import { topologyModule } from '../../../src/wiring/topology/module.ts';
 
 const NEW = 3;
 const ALL = [0, 1, 2, NEW];
@@ -125,3 +128,37 @@ for (const role of ['holder', 'staying', 'leaving', 'new'] as const) {
     await move.finish();
   });
 }
+
+scenario(
+  'a wide lease without a holder is revoked while its home slot moves to nodes that lack its keys',
+  async (seed) => {
+    const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec', flags: ['--cluster-journals', 'all'] });
+    const partsAt = (node: number): ReturnType<typeof clusterOf> => clusterOf(must(stage.machines[node], 'a machine'));
+    const slotOf = (key: string): number => slotOfRow(rowOf(key));
+    const spans = new WideSpans(partsAt(0).keeper);
+    const { home, has } = must(spans.around(slotOf('key0')), 'a span');
+    const [one = '', other = ''] = KEYS.filter((key) => has(slotOf(key)) && slotOf(key) !== home);
+    const replicas = stage.replicasOf(one);
+    const holderOf = (): number | undefined =>
+      replicas.find((node) => partsAt(node).forwarder.leases?.leaseholderOf(slotOf(one)) === partsAt(node).keeper.self);
+    for (let tries = 0; holderOf() === undefined; tries++) {
+      assert.ok(tries < 200, 'no lease is opened');
+      await stage.ask(replicas[0] as number, 'MSET', one, '0', other, '0');
+    }
+    const holder = holderOf() as number;
+    assert.equal(await stage.ask(holder, 'MSET', one, '1', other, '2'), '+OK');
+    stage.machines[holder]?.end('killed');
+
+    const staying = must(
+      replicas.find((node) => node !== holder),
+      'a replica',
+    );
+    const strangers = [...stage.machines.keys()].filter((node) => !replicas.includes(node));
+    const to = [...strangers, staying].map((node) => partsAt(node).keeper.self);
+    const { register } = partsOf(must(stage.machines[staying]?.node, 'it serves'), topologyModule);
+    await stage.loop.settle(register.change(() => [{ kind: 'start-moves', moves: [{ slot: home, to }] }], Infinity));
+    assert.equal(await stage.ask(staying, 'INCR', one), ':2');
+    assert.equal(await stage.ask(staying, 'INCR', other), ':3');
+    assert.deepEqual(stage.violations, []);
+  },
+);
