@@ -45,7 +45,7 @@ export function planOf(command: CommandRow, args: Args, planned: Planned): void 
   if (shape.otherwise !== plan.READ && shape.otherwise !== plan.ROWS) return;
   if (command.marksClient === true) return;
   const keys = keyIndexes(command, args);
-  if (mayMeetOtherRows(command, args) || command.readOnlyForm?.(args) !== undefined) return;
+  if (mayMeetOtherRows(command, args)) return;
   if (keys.length === 1) {
     planned.kind = plan.ROW;
     planned.keyAt = keys[0] as number;

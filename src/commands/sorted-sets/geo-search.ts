@@ -121,7 +121,6 @@ function bothRadius(words: string, arity: number, summary: string, form: Form): 
       keys: WITH_STORED,
       access: 'transaction',
       spansTicks: true,
-      readOnlyForm: (args) => (storesNothing(args) ? `${name}_ro` : undefined),
       doc: geoDoc(summary, '3.2.0', COMPLEXITY),
       ...read,
       isLong: (view, args) => storesNothing(args) && read.isLong(view, args),

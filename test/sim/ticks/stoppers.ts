@@ -25,14 +25,19 @@ export const STOPPERS: readonly Stopper[] = [
     why: 'What they do with one key depends on all the others.',
   },
   {
-    cases: [/^(?:ARSET|ARRING|BF\.(?:MADD|INSERT)|CF\.INSERT(?:NX)?|TOPK\.(?:ADD|INCRBY|QUERY)) .*\[/],
+    cases: [/^(?:ARSET|ARRING|BF\.(?:MADD|INSERT)|CF\.INSERT(?:NX)?|TOPK\.(?:ADD|INCRBY)) .*\[/],
     stops: 'home',
     why: 'They have no slices. With very many items they leave their usual path.',
   },
   {
-    cases: [/^(?:DIGEST|FT\.DICTDUMP|XINFO STREAM|MEMORY USAGE) /],
+    cases: [/^(?:DIGEST|FT\.DICTDUMP|XINFO STREAM|MEMORY USAGE|TOPK\.QUERY) /],
+    stops: 'any node',
+    why: 'These rare reads have no slices. They run at one replica of their key.',
+  },
+  {
+    cases: [/^GEORADIUS(?:BYMEMBER)? /],
     stops: 'home',
-    why: 'These rare reads have no slices.',
+    why: 'They count as writes, so a cluster runs them under locks.',
   },
   {
     cases: [/^(?:GETDEL|GETSET|GETEX) /, /^SET .* GET$/],

@@ -17,7 +17,7 @@ void test('each command that can touch many elements has a heavy case or a reaso
 
 for (const [shape, pattern] of [
   ['1', /^(?:HMGET|ZPOPMIN|DEL \[)/],
-  ['3', /^(?:HSET|GEORADIUS) /],
+  ['3', /^(?:HSET|ZMSCORE) /],
   ['5-leased', /^SPOP /],
 ] as const) {
   scenario(`heavy commands stay within the bounds of a tick on shape ${shape}`, async () => {
