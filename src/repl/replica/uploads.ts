@@ -12,6 +12,8 @@
  * ```
  *
  * Invariants:
+ * - A complete upload is fsynced before it is confirmed, whatever `appendfsync` says. The commit is stored at other nodes, and if
+ *   it outlived the uploads in a power failure, nobody could ever apply it and unlock the row.
  * - A complete upload is kept until a quorum read finds the row without the transaction's lock, even after it has been
  *   installed here. The ACCEPT that installed it may not be chosen, and a later ACCEPT may bring the old value back.
  * - The cells of an upload do not change while it may still have to be installed, because the row stays locked until
@@ -25,8 +27,8 @@ import { Lifetime } from '../../background/lifetime.ts';
 import { copyOf, EMPTY } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
-import { lookup, type Store, whenDurable } from '../../engine/store.ts';
-import { type Env, sleep, type Timer } from '../../env/env.ts';
+import { lookup, type Store, syncStore } from '../../engine/store.ts';
+import { type Env, messageOf, sleep, type Timer } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import { localKey, readStamp, writeStamp } from '../../keyspace/rows/row-key.ts';
@@ -132,7 +134,7 @@ export class Uploads {
     return this.complete.size === 0 ? undefined : this.complete.get(keyOf({ row, id }));
   }
 
-  /** Takes cells that a long change has written at this node for an upload. Resolves to true once they are durable. */
+  /** Takes cells that a long change has written at this node for an upload. Resolves to true once they are fsynced. */
   async adopt(upload: CompleteUpload): Promise<boolean> {
     const { store, keyspace } = this.options;
     const slot = slotOfRow(upload.row);
@@ -141,7 +143,7 @@ export class Uploads {
       this.record({ ...upload, state: copyOf(upload.state) });
       keyspace.spareCells(upload, slot);
       this.startSweeping();
-      await whenDurable(store, store.lastSequence);
+      await syncStore(store);
       return true;
     } catch (thrown) {
       if (!isStorageError(thrown)) throw thrown;
@@ -204,7 +206,12 @@ export class Uploads {
       this.dropArriving(keyOf(part));
       return Promise.resolve(new Failed(failed));
     }
-    if (part.state !== undefined) return whenDurable(store, store.lastSequence).then(() => EMPTY);
+    if (part.state !== undefined) {
+      return syncStore(store).then(
+        () => EMPTY,
+        (error: unknown) => new Failed(messageOf(error)),
+      );
+    }
     // Delay the answer while the engine asks writers to slow down. That throttles the sender, so that a memtable flush
     // or a compaction can catch up.
     const delayMs = store.writeDelayMs;

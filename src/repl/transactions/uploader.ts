@@ -2,8 +2,8 @@
  * Sends a large new value to the replicas of its row, in parts, while a transaction has the row locked
  * (docs/design/large-values.md). The receiving side is replica/uploads.ts.
  *
- * Each part is read once and sent to all replicas, so the slowest one sets the pace. A replica that fails or becomes
- * unhealthy is left behind, and later copies the row from the others.
+ * Each part is read once and sent to all replicas, so the slowest one sets the pace. A replica that fails, falls silent or
+ * becomes unhealthy is left behind, and later copies the row from the others.
  *
  * Invariants:
  * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
@@ -39,6 +39,9 @@ const WINDOW_PARTS = 4;
 /** How often a waiting upload checks whether its replicas are still healthy. */
 const HEALTH_CHECK_MS = 100;
 
+/** A replica that has answered no part during so many checks is left behind, if the upload waits for nobody else. */
+const SILENT_CHECKS = 10;
+
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
   readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy'>;
@@ -64,6 +67,8 @@ interface Target {
   readonly member: MemberId;
   /** The bytes of the parts that this replica has not answered yet. Each counts as at least half a full part. */
   unanswered: number;
+  /** The health checks that have found parts unanswered, since its last answer. */
+  silentChecks: number;
   hasFailed: boolean;
 }
 
@@ -78,7 +83,7 @@ export async function upload(
   onPart: () => void,
 ): Promise<Uint8Array | undefined> {
   const run = new UploadRun(options, name);
-  const health = options.env.jobs.every({ name: 'upload-watch', intervalMs: HEALTH_CHECK_MS }, () => run.wake());
+  const health = options.env.jobs.every({ name: 'upload-watch', intervalMs: HEALTH_CHECK_MS }, () => run.check());
   try {
     return await run.send(value, onPart);
   } catch (thrown) {
@@ -91,7 +96,7 @@ export async function upload(
 }
 
 class UploadRun {
-  wake: () => void = () => {};
+  private wake: () => void = () => {};
   private readonly options: UploaderOptions;
   private readonly name: UploadName;
   private readonly epoch: number;
@@ -107,7 +112,7 @@ class UploadRun {
     this.name = name;
     this.epoch = view.topology?.epoch ?? 0;
     this.tally = tallyOf(view.replicas(slotOfRow(name.row)));
-    this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, hasFailed: false }));
+    this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, silentChecks: 0, hasFailed: false }));
   }
 
   async send({ state, scan, cells }: UploadedValue, onPart: () => void): Promise<Uint8Array | undefined> {
@@ -130,6 +135,11 @@ class UploadRun {
       own.hasFailed = options.losses(cells.head) !== losses || !(await options.adopt(upload));
     }
     return (await this.untilUnanswered(0)) ? uploaded : undefined;
+  }
+
+  check(): void {
+    for (const target of this.targets) if (target.unanswered > 0) target.silentChecks++;
+    this.wake();
   }
 
   private get partBytes(): number {
@@ -171,6 +181,7 @@ class UploadRun {
       target.unanswered += weight;
       this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) => {
         target.unanswered -= weight;
+        target.silentChecks = 0;
         if (answer === undefined) target.hasFailed = true;
         this.wake();
       });
@@ -196,7 +207,15 @@ class UploadRun {
         target.hasFailed = true;
         failed = without;
       }
-      if (targets.every(({ hasFailed, unanswered }) => hasFailed || unanswered <= most)) return true;
+      const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
+      // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
+      const areSilent = awaited.every(
+        ({ member, silentChecks }) => member !== view.self && silentChecks >= SILENT_CHECKS,
+      );
+      if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
+        for (const target of awaited) target.hasFailed = true;
+        return true;
+      }
       await new Promise<void>((resolve) => {
         this.wake = resolve;
       });

@@ -169,3 +169,16 @@ scenario('MSET and DEL of many keys are atomic, and are stored in slices', async
     assert.ok(most <= MOST_WRITTEN, `${words[0]}: ${most} records in one tick`);
   }
 });
+
+scenario('every replica fsyncs an upload before its commit, also under appendfsync everysec', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec', mostAtOnce: AT_ONCE });
+  await stage.ask(0, ...SCORES);
+  const syncs = stage.machines.map(({ node }) =>
+    mock.method(must(node, 'it serves').server.keyspace.store.log, 'sync'),
+  );
+  const haveSynced = (): boolean[] => syncs.map((sync) => sync.mock.callCount() > 0);
+  assert.equal(await stage.ask(0, 'ZREM', 'z', `${SIZE}`), ':1');
+  assert.deepEqual(haveSynced(), [false, false, false]);
+  assert.equal(await stage.ask(0, ...TRIM), `:${SIZE / 2}`);
+  assert.deepEqual(haveSynced(), [true, true, true]);
+});
