@@ -8,6 +8,9 @@ export const STRING_BYTES = 12 << 20;
 /** A tenth of the default of `Keyspace.mostAtOnce`, since the keys are a tenth as large as those that stop a real node. */
 export const MOST_AT_ONCE = 1_000;
 
+/** A collection below `cluster-copy-threshold` travels in one message, so that default shrinks too. */
+export const COPY_THRESHOLD = 32 << 10;
+
 const MOST_CELLS = 5_000;
 const MOST_BYTES = 4 << 20;
 

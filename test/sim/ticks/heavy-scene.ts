@@ -6,7 +6,7 @@ import type { RespValue } from '../../support/resp-decoder.ts';
 import { DATABASE, type Fixture, FIXTURES } from '../cost/fixtures.ts';
 import { type Commands, Rig, type RigClient } from '../cost/rig.ts';
 import type { WalkedShape } from '../cost/scene.ts';
-import { MOST_AT_ONCE, SIZE, STRING_BYTES } from './bounds.ts';
+import { COPY_THRESHOLD, MOST_AT_ONCE, SIZE, STRING_BYTES } from './bounds.ts';
 import { takeBusiestTicks, type TickWork } from './tick-meter.ts';
 
 export const WAYS = ['alone', 'multi', 'script'] as const;
@@ -54,7 +54,7 @@ export class HeavyScene {
     const rig = await Rig.open({
       ...shape,
       mostAtOnce: MOST_AT_ONCE,
-      flags: ['--cluster-journals', isLeased ? 'all' : 'no'],
+      flags: ['--cluster-journals', isLeased ? 'all' : 'no', '--cluster-copy-threshold', String(COPY_THRESHOLD)],
     });
     const replicasOf = (tag: string): number[] => (nodes === 1 ? [0] : rig.stage.replicasOf(tag));
     const near = replicasOf('a');

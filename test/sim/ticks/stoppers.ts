@@ -40,14 +40,14 @@ export const STOPPERS: readonly Stopper[] = [
     why: 'They count as writes, so a cluster runs them under locks.',
   },
   {
-    cases: [/^(?:GETDEL|GETSET|GETEX) /, /^SET .* GET$/],
-    stops: 'any node',
-    why: 'The coordinator reads a string of up to 32 times `cluster-copy-threshold` at once. A longer one is streamed.',
-  },
-  {
     cases: [/^(?:APPEND|SETRANGE) /, /^DELEX .* IFDNE /, /^(?:ARDELRANGE|ARRING) /, /^SORT .* BY /],
     stops: 'any node',
     why: 'They have no slices, and their few arguments do not show the coordinator that they are long.',
+  },
+  {
+    cases: [/^Z(?:UNION|INTER|DIFF)STORE /],
+    stops: 'any node',
+    why: 'A replica sends the cells that a transaction at another node reads in slices of 256 KiB, however small they are.',
   },
   {
     cases: [/^SUNION \[/],
