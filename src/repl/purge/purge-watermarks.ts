@@ -21,6 +21,7 @@ import { readU64, writeU64 } from '../../util/big-endian.ts';
 import type { DurableValues } from '../../schema/durable-values.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { SlotRange } from '../replica/slot-list.ts';
+import { Lifetime } from '../../background/lifetime.ts';
 
 const SLOT_FLOORS = 'slot-floors';
 const BYTES = 8 * SLOT_COUNT;
@@ -35,7 +36,7 @@ export class PurgeWatermarks {
   /** A purge sends one request for each replica set, and a large cluster has hundreds of them at each node. */
   private readonly writes = new SharedWrite(() => this.write());
   private clusterId = '';
-  private isClosed = false;
+  private readonly life = new Lifetime();
 
   /**
    * `inForce` holds the purge watermark in effect for each slot. The caller shares the array, and this class updates it
@@ -93,7 +94,7 @@ export class PurgeWatermarks {
    * Returns false if this node has no record of having agreed.
    */
   async enforce(slots: readonly SlotRange[], floor: number): Promise<boolean> {
-    if (this.isClosed || !this.hasAgreed(slots, floor)) return false;
+    if (this.life.isOver || !this.hasAgreed(slots, floor)) return false;
     const { clusterId } = this;
     raise(this.confirmed, slots, floor);
     await this.writes.request();
@@ -105,7 +106,7 @@ export class PurgeWatermarks {
 
   /** Takes no further watermark. Returns the slots whose watermark may be higher at the next start than it is now. */
   close(): number[] {
-    this.isClosed = true;
+    this.life.end();
     return [...this.confirmed.keys()].filter((slot) => this.confirmed[slot] !== this.inForce[slot]);
   }
 
