@@ -172,6 +172,8 @@ function readInto(cells: CellsAhead, form: number, type: RowType, from: RdbReade
 
 /** Whether all elements that were added have different keys. */
 function* areDifferent(cells: CellsAhead): Sliced<boolean> {
+  // A trial only finds out whether the write is long. The run that follows it checks the elements.
+  if (cells.isDiscarding) return true;
   cells.write();
   let count = 0;
   yield* eachStepSliced(cells.walk(ELEMENT), () => {

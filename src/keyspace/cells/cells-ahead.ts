@@ -68,6 +68,10 @@ export class CellsAhead implements CellWriter {
     return new CellsAhead({ store, head: EMPTY, generation: 0, actor: 0 });
   }
 
+  get isDiscarding(): boolean {
+    return this.generation === 0;
+  }
+
   get isSliceFull(): boolean {
     return this.sliceBytes >= SLICE_BYTES;
   }
@@ -114,7 +118,7 @@ export class CellsAhead implements CellWriter {
       this.isKnownLarge = true;
       this.batch.put(garbageKey(this.generation, this.head, this.headLength), garbageValue(this.count));
     }
-    if (this.generation !== 0) this.store.write(this.batch);
+    if (!this.isDiscarding) this.store.write(this.batch);
     this.sliceBytes += this.batch.byteLength;
     this.batch.clear();
   }
