@@ -217,6 +217,7 @@ export class ClusterWaits implements SharedWaits {
   private tryWhole(waiter: Waiter): Promise<boolean> | undefined {
     const { args, client } = waiter;
     if (this.isFinishing || !client.connection.isOpen) return undefined;
+    const startUs = this.server.env.clock.monotonicUs();
     const relayed = this.relay(waiter, args);
     if (relayed !== undefined) this.relayed.add(waiter);
     return relayed?.then((run) => {
@@ -224,7 +225,7 @@ export class ClusterWaits implements SharedWaits {
       if (run === undefined || isOutage(run.reply)) return false;
       const { reply } = run;
       if (isNothing(reply)) return true;
-      if (this.handOut(waiter, run) || reply instanceof ErrorReply) return false;
+      if (this.handOut(waiter, run, startUs) || reply instanceof ErrorReply) return false;
       // The reply of a command that can wait for several keys begins with the key.
       const { places } = waiter;
       const at = places.find(
@@ -380,20 +381,23 @@ export class ClusterWaits implements SharedWaits {
   private async tryAll(waiter: Waiter, rows: readonly RowName[]): Promise<boolean> {
     const { client, blocks, args, beyond } = waiter;
     if (this.isFinishing || !rows.every((row) => this.rows.hasMajority(row))) return false;
+    const startUs = this.server.env.clock.monotonicUs();
     const run = await this.rows.runPart(client, args, beyond);
     if (isOutage(run.reply)) return false;
-    if (!isNothing(run.reply)) this.handOut(waiter, run);
+    if (!isNothing(run.reply)) this.handOut(waiter, run, startUs);
     else if (blocks.dependsOnTime?.(args) === true) for (const row of rows) this.poll(row, retryMs.UPKEEP);
     return true;
   }
 
   /** Publishes a try that has found something in `row`. Returns false if the client has gone. */
-  private handOut(waiter: Waiter, run: Run, row?: RowName): boolean {
+  private handOut(waiter: Waiter, run: Run, startUs: number, row?: RowName): boolean {
     const { client, command, args, sinceUs } = waiter;
     const { env, publisher } = this.server;
     this.handedOutMs = monotonicMs(env.clock);
     const isWaiting = this.isWaiting(waiter);
-    const served = isWaiting ? this.blocked.end(waiter, run) : publisher.publish(client, command, args, run, sinceUs);
+    const served = isWaiting
+      ? this.blocked.end(waiter, run, 0, Math.max(run.workUs, env.clock.monotonicUs() - startUs))
+      : publisher.publish(client, command, args, run, sinceUs);
     if (served !== undefined && row !== undefined) this.passes.moved(row, served);
     return isWaiting;
   }
@@ -483,6 +487,7 @@ export class ClusterWaits implements SharedWaits {
     const { client, blocks, args } = waiter;
     // From here on an element may be taken: whether the client is still connected is checked in this tick.
     if (!this.isWaiting(waiter) || this.isFinishing) return true;
+    const startUs = this.server.env.clock.monotonicUs();
     const words = blocks.only(args, at);
     const relaying = this.relay(waiter, words);
     const relayed = relaying && (await relaying);
@@ -502,7 +507,7 @@ export class ClusterWaits implements SharedWaits {
       return false;
     }
     const told = !isFirst && reply instanceof ErrorReply ? joinedRun(await this.toldOf(waiter, at, reply), [run]) : run;
-    if (!this.handOut(waiter, told, row) && !(reply instanceof ErrorReply)) this.startPutBack(waiter, at, run);
+    if (!this.handOut(waiter, told, startUs, row) && !(reply instanceof ErrorReply)) this.startPutBack(waiter, at, run);
     return !run.written.some((key) => key.row === row && key.type === rowType.DELETED);
   }
 

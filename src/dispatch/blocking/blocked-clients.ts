@@ -305,8 +305,11 @@ export class BlockedClients {
     }
   }
 
-  /** Ends a waiter with the run that has found its element. Returns what `Publisher.publish` does. */
-  end(waiter: Waiter, run: Run, sequence = 0): Promise<void> | undefined {
+  /**
+   * Ends a waiter with the run that has found its element. `triedUs` includes the time that this run has waited for other
+   * nodes. Returns what `Publisher.publish` does.
+   */
+  end(waiter: Waiter, run: Run, sequence = 0, triedUs = run.workUs): Promise<void> | undefined {
     if (!this.table.remove(waiter)) return undefined;
     const { client, command, args } = waiter;
     const { env, publisher, observer } = this.server;
@@ -314,7 +317,7 @@ export class BlockedClients {
     // An invalidation must follow the reply.
     client.connection.isBlocked = false;
     const served = publisher.publish(client, command, args, run, waiter.sinceUs);
-    observer.after(client, command, args, env.clock.monotonicUs() - workUs, reply, workUs, wasElsewhere ? 0 : workUs);
+    observer.after(client, command, args, env.clock.monotonicUs() - triedUs, reply, triedUs, wasElsewhere ? 0 : workUs);
     this.forget(waiter);
     const due = sequence === 0 ? served : this.host?.whenDurable(sequence);
     if (due === undefined) waiter.answer(reply);
