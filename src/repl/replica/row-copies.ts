@@ -44,9 +44,10 @@ import type { BaseSource } from './replica-rows.ts';
 import type { Uploads } from './uploads.ts';
 import type { Held } from '../register/register-deps.ts';
 import { changesOf, wholeLength } from '../../keyspace/state/row-delta.ts';
-import { baseOf, decodeRowState, isDelta } from '../../keyspace/state/row-state.ts';
+import { baseOf, decodeRowState, isDelta, isLockedState, lockOfState } from '../../keyspace/state/row-state.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { referenceTo } from '../../keyspace/state/row-whole.ts';
+import { isUploaded } from '../../keyspace/state/row-upload.ts';
 
 /**
  * A replica that is behind is sent no larger collection whole, whatever `cluster-copy-threshold`. Packing and storing one
@@ -299,14 +300,16 @@ export class RowCopies {
       this.drop(copy);
     }
     const isSmall = wholeLength(delta) <= this.limit;
-    const copyAll = (): void => {
-      if (!this.copies.has(row)) this.begin(new RowCopy(row, wanted, have), isSmall);
+    const copyAll = (from: Version): void => {
+      if (!this.copies.has(row)) this.begin(new RowCopy(row, wanted, from), isSmall);
     };
-    if (have.stamp === 0) copyAll();
+    // No deltas lead to an upload. Under a lease no other replica has installed it yet, since that needs this one's vote.
+    const isUpload = isLockedState(delta) && isUploaded(delta, lockOfState(delta));
+    if (have.stamp === 0 || isUpload) copyAll(ZERO_VERSION);
     else {
       this.fetches.start(row, have, wanted, (outcome) => {
         if (outcome === 'fetched') this.options.settle(row);
-        else if (outcome === 'too far') copyAll();
+        else if (outcome === 'too far') copyAll(have);
       });
     }
   }

@@ -6,10 +6,11 @@ import { WritePace } from '../../../src/dispatch/write-pace.ts';
 import { must } from '../../../src/util/assert.ts';
 import { abandonedCells } from './abandoned-cells.ts';
 import { together } from './company.ts';
-import { clusterOf, hasJournalFor } from './inside.ts';
+import { clusterOf, hasJournalFor, rowOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
+import { Failed } from '../../../src/cluster/rpc.ts';
 
 const SIZE = 3_000;
 const AT_ONCE = 200;
@@ -181,4 +182,33 @@ scenario('every replica fsyncs an upload before its commit, also under appendfsy
   assert.deepEqual(haveSynced(), [false, false, false]);
   assert.equal(await stage.ask(0, ...TRIM), `:${SIZE / 2}`);
   assert.deepEqual(haveSynced(), [true, true, true]);
+});
+
+scenario('under a lease, a replica that has missed an upload fetches it when its vote is needed', async (seed) => {
+  const stage = await open(3, seed);
+  const partsAt = (node: number): NonNullable<ReturnType<typeof clusterOf>> =>
+    must(clusterOf(must(stage.machines[node]?.node, 'it serves')), 'a cluster');
+  await stage.ask(0, ...SCORES);
+  mock.method(partsAt(2).uploads, 'answer', () => Promise.resolve(new Failed('this replica misses the upload')));
+  const { transactions } = partsAt(0);
+  const change = transactions.change.bind(transactions);
+  let install: (() => void) | undefined;
+  const installs = new Promise<void>((resolve) => {
+    transactions.change = (row, op, deadlineMs) => {
+      if (op.kind !== 'apply' || op.write === undefined || row !== rowOf('z')) return change(row, op, deadlineMs);
+      install = resolve;
+      return installs.then(() => change(row, op, deadlineMs));
+    };
+  });
+  const trimmed = stage.begin(0, ...TRIM);
+  await stage.until(() => install !== undefined, 'the transaction commits');
+  stage.machines[1]?.end('killed');
+  for (let tries = 0; !hasJournalFor(must(stage.machines[0]?.node, 'it serves'), 'z'); tries++) {
+    assert.ok(tries < 200, 'no lease is opened');
+    await stage.ask(0, 'MSET', 'a', '1', 'b', '2');
+  }
+  install?.();
+  await stage.loop.settle(trimmed);
+  assert.equal(await stage.ask(2, 'ZADD', 'z', '0', 'later'), ':1');
+  assert.equal(await stage.ask(2, 'ZCARD', 'z'), `:${SIZE / 2 + 1}`);
 });
