@@ -37,14 +37,18 @@ const MIN_PART_BYTES = 512;
 const WINDOW_PARTS = 4;
 
 /** How often a waiting upload checks whether its replicas are still healthy. */
-const HEALTH_CHECK_MS = 100;
+const HEALTH_CHECK_MS = 50;
 
-/** A replica that has answered no part during so many checks is left behind, if the upload waits for nobody else. */
-const SILENT_CHECKS = 10;
+/**
+ * A replica that has answered no part during so many checks is left behind, if the upload waits for nobody else. It must then
+ * fetch the whole value, so even a late one gets the time of a garbage collection.
+ */
+const SILENT_CHECKS = 20;
+const SILENT_CHECKS_IF_LATE = 2;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   readonly peers: Pick<Peers, 'call'>;
@@ -210,7 +214,8 @@ class UploadRun {
       const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
       const areSilent = awaited.every(
-        ({ member, silentChecks }) => member !== view.self && silentChecks >= SILENT_CHECKS,
+        ({ member, silentChecks }) =>
+          member !== view.self && silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS),
       );
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;
