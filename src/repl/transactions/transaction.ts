@@ -61,7 +61,6 @@ import {
   RowLocking,
   ROWS_IN_FLIGHT,
   type States,
-  type Wanted,
 } from './row-locking.ts';
 import { RecordPool, type RecordPoolDeps, type TransactionRecord } from './record-pool.ts';
 import type { Ticket } from './row-queue.ts';
@@ -74,6 +73,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { InParts, Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
+import { deadlineOf, SORTED_AT_ONCE, sortedNames, WantedLocks } from './wanted-locks.ts';
 import { firstLifetimeMs, MAX_LOCK_MS, nextLifetimeMs, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
 
 /** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
@@ -99,8 +99,6 @@ export const MAX_ROWS = 100_000;
 
 /** Larger writes are not left in a transaction record. Its next user would have to read them, and they would keep their space until then. */
 const MAX_KEPT_BYTES = 4_096;
-
-const SORTED_AT_ONCE = 4_096;
 
 const NO_MARKS: readonly RowMark[] = [];
 const NO_STATES: States = new Map();
@@ -160,32 +158,6 @@ interface Locked extends Claim {
   readonly names: readonly RowName[];
   readonly leave: () => void;
   readonly known: KnownRows;
-}
-
-class WantedLocks implements Wanted {
-  readonly lock: RowLock;
-  readonly marks: Wanted['marks'];
-  readonly locked: Wanted['locked'];
-  readonly lacked: Wanted['lacked'];
-  readonly isLeased: Wanted['isLeased'];
-  private readonly transaction: TransactionRun;
-
-  constructor(lock: RowLock, transaction: TransactionRun) {
-    this.lock = lock;
-    this.marks = transaction.rows;
-    this.locked = transaction.locked ?? IGNORE;
-    this.lacked = transaction.lacked;
-    this.isLeased = transaction.isLeased;
-    this.transaction = transaction;
-  }
-
-  get deadlineMs(): number {
-    return deadlineOf(this.transaction);
-  }
-}
-
-function deadlineOf({ deadlineMs, inParts }: TransactionRun): number {
-  return inParts === undefined ? deadlineMs : Math.max(deadlineMs, inParts.deadlineMs);
 }
 
 export class Transactions {
@@ -769,15 +741,6 @@ export class Transactions {
   private remoteMs(roundTrips: number): number {
     return roundTrips * (this.deps.remoteRttMs?.() ?? 0);
   }
-}
-
-/** Sorts names in several ticks. They begin with their slot, so they fall into buckets of about equal size. */
-async function sortedNames(deps: Pick<TransactionDeps, 'sleep'>, names: Iterable<RowName>): Promise<RowName[]> {
-  const buckets = Array.from({ length: 256 }, (): RowName[] => []);
-  await deps.sleep(0);
-  for (const name of names) (buckets[name.charCodeAt(0)] as RowName[]).push(name);
-  for (const bucket of buckets) if (bucket.length > 0) await deps.sleep(0).then(() => bucket.sort());
-  return buckets.flat();
 }
 
 function bytesOf(decision: Decision): number {
