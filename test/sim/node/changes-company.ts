@@ -132,7 +132,8 @@ export class ChangesCompany extends Company {
       outage: 2 * mayLose,
       powerCut: mayLose,
     };
-    if (episodes.reduce((sum, name) => sum + (machines[name] ?? 0), 0) < 2)
+    const returned = this.world.returnedDisks?.count ?? 0;
+    if (episodes.reduce((sum, name) => sum + (machines[name] ?? 0), returned) < 2)
       this.world.violation('a cursor has ended without a reason');
     this.mirror = new Mirror();
     this.cursor = undefined;

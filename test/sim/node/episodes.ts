@@ -233,11 +233,15 @@ export class Episodes {
   private async lostDisk([victim, witness, other]: Replicas): Promise<void> {
     const { random } = this;
     await this.recover('before a disk is lost');
-    const old = this.wipe(victim, random.pick(['killed', 'power cut after a flush']));
+    const ending = random.pick<Ending>(['killed', 'power cut after a flush']);
+    const old = this.wipe(victim, ending);
     this.disturb();
     const returns = random.pick(['never', 'early', 'late']);
     if (returns === 'late') await this.untilHealed([victim]);
     else await this.sleep(0, 1.5 * FORMER_SILENCE_MS);
+    const { returnedDisks, swarm } = this.world;
+    if (returnedDisks && returns === 'early' && ending !== 'killed' && swarm.appendfsync !== 'always')
+      returnedDisks.count++;
     if (returns === 'never') victim.end('killed');
     else await this.bringBack(victim, old);
     await this.untilHealed([victim]);

@@ -229,6 +229,7 @@ class Scene extends SimCluster {
       machines: this.machines,
       targets,
       callLog: swarm.failures === undefined ? undefined : this.callLog,
+      returnedDisks: { count: 0 },
       isOpen: () => this.isOpen,
       note: (event: string) => this.note(event),
       violation: (what: string) => this.violation(what),

@@ -38,6 +38,8 @@ export interface TalkerWorld {
   };
   readonly targets: readonly string[];
   readonly callLog?: CallLog | undefined;
+  /** The disks that have come back without their last writes, and have put out the node that replaced them. */
+  readonly returnedDisks?: { count: number };
   isOpen(): boolean;
   note(event: string): void;
   violation(what: string): void;
