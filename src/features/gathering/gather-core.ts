@@ -45,12 +45,14 @@ export type GatherEvent =
   | { readonly kind: 'report'; readonly footprints: readonly Footprint[] }
   /** A window has ended. There is no view unless this node is the rebalancer, and has found the cluster balanced. */
   | { readonly kind: 'window'; readonly view: GatherView | undefined }
-  | { readonly kind: 'measured'; readonly slotBytes: SlotBytes }
+  /** heavy-slots.ts says which slots are heavy. */
+  | { readonly kind: 'measured'; readonly slotBytes: SlotBytes; readonly heavy: readonly number[] }
   /** The attempt to start the moves has ended, in whatever way. */
   | { readonly kind: 'changed' };
 
 export type GatherEffect =
-  | { readonly kind: 'measure' }
+  /** Measure all slots, and find the heavy ones among these. */
+  | { readonly kind: 'measure'; readonly slots: readonly number[] }
   /** Start these moves if the document is still that of `epoch`. */
   | { readonly kind: 'start'; readonly epoch: number; readonly moves: readonly Move[] };
 
@@ -81,7 +83,7 @@ export class GatherCore {
       case 'window':
         return this.endWindow(event.view, nowMs);
       case 'measured':
-        return this.start(event.slotBytes, nowMs);
+        return this.start(event.slotBytes, new Set(event.heavy), nowMs);
       case 'changed':
         assert(this.state === 'starting', 'only a change that was proposed ends');
         this.state = 'watching';
@@ -126,15 +128,15 @@ export class GatherCore {
     if (exchanges.length === 0) return undefined;
     this.proposal = { topology, exchanges };
     this.state = 'measuring';
-    return { kind: 'measure' };
+    return { kind: 'measure', slots: exchanges.flatMap(({ slot, partner }) => [slot, partner]) };
   }
 
-  private start(slotBytes: SlotBytes, nowMs: number): GatherEffect | undefined {
+  private start(slotBytes: SlotBytes, heavy: ReadonlySet<number>, nowMs: number): GatherEffect | undefined {
     assert(this.state === 'measuring', 'sizes arrive only when they were asked for');
     const { topology, exchanges } = must(this.proposal, 'sizes are measured for a proposal');
     const moves = movesOf(topology, exchanges);
     const limit = Math.max(LARGE_BYTES, (LARGE_FACTOR * sum(Array.from(slotBytes))) / Math.max(1, slotBytes.length));
-    const large = moves.filter(({ slot }) => (slotBytes[slot] ?? 0) > limit);
+    const large = moves.filter(({ slot }) => heavy.has(slot) || (slotBytes[slot] ?? 0) > limit);
     for (const { slot } of large) this.large.set(slot, nowMs);
     if (large.length > 0) {
       this.proposal = undefined;

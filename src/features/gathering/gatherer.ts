@@ -16,6 +16,7 @@ import { SLOT_COUNT } from '../../schema/slot.ts';
 import { wire } from '../../util/wire.ts';
 import { replicasAt } from './exchanges.ts';
 import { GatherCore, type GatherEffect, type GatherEvent } from './gather-core.ts';
+import { HEAVY_SLOTS } from './heavy-slots.ts';
 import { type Footprint, footprintsOf, Sampler } from './sampler.ts';
 import { UntaggedPrefixes } from './untagged-prefixes.ts';
 
@@ -80,8 +81,14 @@ export class Gatherer {
     if (rebalancer === self) this.step({ kind: 'report', footprints: footprintsOf(window) });
     else if (rebalancer !== undefined) peers.tell(rebalancer, FOOTPRINTS, footprintsOf(window));
     const view = isOn && this.options.isAtRest() ? { topology, isHealthy } : undefined;
-    if (this.step({ kind: 'window', view }) === undefined) return;
-    const effect = this.step({ kind: 'measured', slotBytes: await this.options.measure() });
+    const wanted = this.step({ kind: 'window', view });
+    if (wanted?.kind !== 'measure') return;
+    const replicas = new Set(wanted.slots.flatMap((slot) => replicasAt(topology, slot)));
+    const [slotBytes, answers] = await Promise.all([
+      this.options.measure(),
+      peers.askEach([...replicas], HEAVY_SLOTS, wanted.slots),
+    ]);
+    const effect = this.step({ kind: 'measured', slotBytes, heavy: answers.flat() });
     if (effect?.kind !== 'start') return;
     try {
       await this.start(effect);

@@ -12,8 +12,10 @@ import { defineClusterModule } from '../../kernel/module.ts';
 import { USED_TOGETHER } from '../../routing/used-together.ts';
 import { bytesOf } from '../../util/bytes.ts';
 import { movesModule } from '../../wiring/moves/module.ts';
+import { replicaModule } from '../../wiring/replica.ts';
 import { topologyModule } from '../../wiring/topology/module.ts';
 import { FOOTPRINTS, Gatherer } from './gatherer.ts';
+import { HEAVY_SLOTS, heavySlots } from './heavy-slots.ts';
 import { gatherLimits } from './limits.ts';
 import type { UntaggedPrefix } from './untagged-prefixes.ts';
 
@@ -28,12 +30,13 @@ function mayAsk(server: Server, client: Client): boolean {
 
 export const gatheringModule = defineClusterModule({
   name: 'gathering',
-  needs: { moves: movesModule, topology: topologyModule },
-  methods: [FOOTPRINTS],
-  create(kernel, { moves, topology: { register } }) {
-    const { hooks, jobs, server } = kernel;
+  needs: { moves: movesModule, replica: replicaModule, topology: topologyModule },
+  methods: [FOOTPRINTS, HEAVY_SLOTS],
+  create(kernel, { moves, replica: { copies }, topology: { register } }) {
+    const { hooks, jobs, peers, server } = kernel;
     const isAtRest = (): boolean => moves.rebalancer.isBalanced && server.restore?.isOn !== true;
     const gatherer = new Gatherer({ kernel, register, isAtRest, measure: moves.measure });
+    peers.serve(HEAVY_SLOTS, (slots) => heavySlots(copies.deltas, slots));
     hooks.provide(USED_TOGETHER, gatherer);
     jobs.every({ name: 'gathering', intervalMs: () => gatherLimits.windowMs, isDetached: true }, () =>
       gatherer.endWindow(),

@@ -91,6 +91,8 @@ export interface CatchUp {
 interface RowDeltas {
   /** The deltas by version, in order of arrival. */
   readonly deltas: Map<string, KeptDelta & { readonly period: number }>;
+  /** The one that has arrived last. */
+  latest: Uint8Array;
   newestBase: Version;
   rewind: Rewind | undefined;
   bytes: number;
@@ -167,11 +169,13 @@ export class DeltaLog {
     let kept = this.rows.get(row);
     const name = versionText(version);
     if (kept?.deltas.has(name) === true) return;
-    if (kept === undefined) kept = { deltas: new Map(), newestBase: base, rewind: undefined, bytes: 0 };
+    const latest = copyOf(state);
+    if (kept === undefined) kept = { deltas: new Map(), latest, newestBase: base, rewind: undefined, bytes: 0 };
     else this.rows.delete(row);
     this.rows.set(row, kept);
     kept.newestBase = maxVersion(kept.newestBase, base);
-    kept.deltas.set(name, { base, version, state: copyOf(state), period: this.period });
+    kept.latest = latest;
+    kept.deltas.set(name, { base, version, state: latest, period: this.period });
     this.grow(kept, state.length + DELTA_OVERHEAD);
     if (kept.bytes > MAX_ROW_BYTES) this.dropOldest(kept, () => kept.bytes > MAX_ROW_BYTES);
     for (const other of this.rows.keys()) {
@@ -221,6 +225,11 @@ export class DeltaLog {
       delta = deltas?.get(versionText(delta.base));
     }
     return states;
+  }
+
+  /** Yields each row of the log with its latest delta. */
+  *latest(): Iterable<[row: RowName, state: Uint8Array]> {
+    for (const [row, { latest }] of this.rows) yield [row, latest];
   }
 
   /** Replaces the row's rewind. */

@@ -21,6 +21,7 @@ class Run {
   topology: Topology;
   readonly rounds: (readonly Move[])[] = [];
   readonly slotBytes = new Float64Array(SLOT_COUNT);
+  heavy: readonly number[] = [];
   down: readonly number[] = [];
   isCancelling = false;
   private readonly core = new GatherCore();
@@ -39,7 +40,7 @@ class Run {
       core.step({ kind: 'report', footprints: load(this.window) }, nowMs);
       const view = { topology: this.topology, isHealthy: (id: number) => !this.down.includes(id) };
       if (core.step({ kind: 'window', view }, nowMs) === undefined) continue;
-      const effect = core.step({ kind: 'measured', slotBytes }, nowMs);
+      const effect = core.step({ kind: 'measured', slotBytes, heavy: this.heavy }, nowMs);
       if (effect?.kind !== 'start') continue;
       rounds.push(effect.moves);
       if (!this.isCancelling) this.topology = moved(this.topology, effect.moves);
@@ -130,6 +131,16 @@ test('a large slot stays, and its group comes to it', () => {
     run.play(20, () => queue(slots));
     assert.deepEqual(run.setsOf(slots), new Run().setsOf([large]));
   }
+});
+
+test('a group with heavy slots in two replica sets is not gathered', () => {
+  const [run, slots] = [new Run(), slotsFrom(1, 10)];
+  run.heavy = slots;
+  assert.ok(run.setsOf(slots).length > 1);
+  assert.equal(
+    run.play(20, () => queue(slots)),
+    0,
+  );
 });
 
 test('cancelled moves are proposed again', () => {

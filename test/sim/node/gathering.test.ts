@@ -130,6 +130,24 @@ scenario('a queue is gathered under load, gets a lease, shows in the events, and
   );
 });
 
+scenario('a large collection that clients are writing stays, and its group comes to it', async (seed) => {
+  const elsewhere = await Queues.open(seed);
+  const setOf = ({ stage }: Queues, key: string): string => stage.replicasOf(key).toSorted().join();
+  const before = keysOf('mail').map((key) => setOf(elsewhere, key));
+  elsewhere.start('mail', (worker) => worker);
+  await elsewhere.gathered('mail');
+  const index = before.findIndex((set) => set !== setOf(elsewhere, 'mail'));
+  await elsewhere.finish();
+
+  const queues = await Queues.open(seed);
+  const backlog = `{${must(keysOf('mail')[index], 'a slot has moved')}}backlog`;
+  for (let i = 0; i < 6; i++) await queues.stage.ask(0, 'RPUSH', backlog, ...times(500, String));
+  queues.start('mail', (worker) => worker);
+  await queues.gathered('mail');
+  assert.equal(setOf(queues, 'mail'), before[index]);
+  await queues.finish();
+});
+
 scenario('independent queues of one client node get different leaseholders', async (seed) => {
   const queues = await Queues.open(seed);
   const names = ['mail', 'images', 'reports'];
