@@ -487,10 +487,6 @@ export class ClientCommand
     else this.change();
   }
 
-  get isAtHome(): boolean {
-    return !isStandIn(this.client);
-  }
-
   // --- DirectTask --------------------------------------------------------------------------------------------------
 
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {

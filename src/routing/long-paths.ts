@@ -72,7 +72,8 @@ export class LongPaths implements LongHost<View> {
   }
 
   private leave(): void {
-    if (this.mayUpload()) throw new LeavesPath();
+    // The client's node must know writes in parts. Only an upload needs the feature to be on.
+    if (this.keyspace.features.isAvailable('string-pieces')) throw new LeavesPath();
   }
 
   /** Throws `Miss` while the cluster is switching on the feature that uploads need. */

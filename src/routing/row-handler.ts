@@ -64,8 +64,6 @@ export interface RowCommand {
   readonly mayStream?: boolean;
   /** The snapshots of large collections on which a read runs. */
   readonly cells?: GivenCells | undefined;
-  /** Whether it runs by itself at the node of its client (time-limit.ts). */
-  readonly isAtHome?: boolean;
 }
 
 /** States of rows by their names. */
@@ -365,7 +363,7 @@ export class RowHandler {
     this.given.isEventual = isEventual;
     this.given.give(row, state);
     // The caller of a plain read has asked `isLong`.
-    if (ballot !== undefined) this.watchLength(NO_OPTIONS, call.isAtHome === true);
+    if (ballot !== undefined) this.watchLength();
     const ran = this.run(call, client);
     // The reply of a proposal may be kept or sent to another node, which a stream cannot be.
     const error = this.obstacle() ?? (ballot !== undefined && ran.reply instanceof StreamedBulk ? IN_PARTS : undefined);
@@ -381,12 +379,12 @@ export class RowHandler {
   }
 
   /** Keeps a long command from running in one tick (long-paths.ts). The caller must then check `needsParts`. */
-  watchLength({ long, mayReadAtOnce = false }: RowsOptions = NO_OPTIONS, isAtHome = false): void {
+  watchLength({ long, mayReadAtOnce = false }: RowsOptions = NO_OPTIONS): void {
     const { longPaths } = this;
     longPaths.write = long;
     longPaths.mayReadAtOnce = mayReadAtOnce;
     this.view.long = longPaths;
-    this.timeLimit.clear(isAtHome);
+    this.timeLimit.clear();
   }
 
   /** Whether all commands since `begin` must be discarded, and run as a transaction in parts. */

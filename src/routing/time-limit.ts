@@ -5,15 +5,11 @@ import type { Machine } from '../dispatch/machine.ts';
 /** A run that is given up is made again in parts, so a limit near the usual time of a script would only add work. */
 const LIMIT_US = 15_000;
 
-/** A run at its client's own node stops no other node. It leaves only before its tick would count as a stall. */
-const HOME_LIMIT_US = 75_000;
-
 /** Most runs end sooner, and need no look at the processor's time. */
 const BRIEF_US = 2_000;
 
 export class TimeLimit {
   private readonly machine: Pick<Machine, 'cpu'>;
-  private limitUs = LIMIT_US;
   private startUs: number | undefined = undefined;
   /** The processor's time when the run had lasted `BRIEF_US`. */
   private cpuUs: number | undefined = undefined;
@@ -22,8 +18,7 @@ export class TimeLimit {
     this.machine = machine;
   }
 
-  clear(isAtHome: boolean): void {
-    this.limitUs = isAtHome ? HOME_LIMIT_US : LIMIT_US;
+  clear(): void {
     this.startUs = this.cpuUs = undefined;
   }
 
@@ -32,10 +27,10 @@ export class TimeLimit {
     const elapsedUs = nowUs - (this.startUs ??= nowUs);
     if (elapsedUs < BRIEF_US) return false;
     this.cpuUs ??= this.usedUs();
-    if (elapsedUs < this.limitUs) return false;
+    if (elapsedUs < LIMIT_US) return false;
     const usedUs = this.usedUs();
     // Not every machine reports that time.
-    return usedUs === 0 || usedUs - this.cpuUs >= this.limitUs - BRIEF_US;
+    return usedUs === 0 || usedUs - this.cpuUs >= LIMIT_US - BRIEF_US;
   }
 
   private usedUs(): number {
