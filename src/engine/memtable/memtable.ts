@@ -603,13 +603,15 @@ export class Memtable {
     this.#allocate(slots);
     this.#keyOffsets.set(keyOffsets);
     this.#pendingNext.set(pendingNext);
+    const { slots: table } = this.#memory;
+    const wrap = table.length - 1;
     for (let from = 0; from < old.length; from += 2) {
-      if (old[from + 1] === 0) continue;
-      const hash = old[from] as number;
-      let slot = (hash & this.#slotMask) << 1;
-      while (this.#slots[slot + 1] !== 0) slot = (slot + 2) & ((this.#slotMask << 1) | 1);
-      this.#slots[slot] = hash;
-      this.#slots[slot + 1] = old[from + 1] as number;
+      const offset = old[from + 1] as number;
+      if (offset === 0) continue;
+      let slot = ((old[from] as number) << 1) & wrap;
+      while (table[slot + 1] !== 0) slot = (slot + 2) & wrap;
+      table[slot] = old[from] as number;
+      table[slot + 1] = offset;
     }
   }
 
