@@ -622,7 +622,7 @@ function uploadsOf(view: GivenView, rows: readonly Row[], calls: readonly RowCom
       const elements = row.elements as Elements;
       const isAsWritten = row.isWrittenAhead && elements.staged.length + elements.dropped.length === 0;
       const upload = {
-        open: () => scanAll(elements, isArgument),
+        open: () => scanAll(elements, { isLasting: isArgument, rests: true }),
         cells: isAsWritten ? view.cellsAheadOf(row) : undefined,
       };
       return [recurringText(row.head, 0, row.headLength), upload];

@@ -122,7 +122,7 @@ export class SizeScan {
   private async measure(collection: Unsized): Promise<void> {
     const { env, store } = this.deps;
     const { key, generation } = collection;
-    const steps = new CellElements(store, key, key.length, generation, () => {}).everyStep();
+    const steps = new CellElements(store, key, key.length, generation, () => {}).everyStep({ rests: true });
     let bytes = 0;
     let count = 0;
     try {

@@ -356,12 +356,18 @@ export class CellElements implements ElementBase {
     }
   }
 
-  /** Returns a scan over every element, by tag and then by key. The caller must close it. */
-  everyStep(): CellSteps {
+  /**
+   * Returns a scan over every element, by tag and then by key. The caller must close it. With `rests`, a long run of
+   * deleted elements is a `Miss` too, so that is only for a caller that goes on after a `Miss` instead of starting over.
+   */
+  everyStep({ rests = false } = {}): CellSteps {
     const { head, headLength, generation } = this;
     const [lower, upper] = cellRange(head, headLength, generation);
     this.saw(this.store.lastSequence);
-    return new CellSteps(this.cursor({ lower, upper }), headLength + CELL_PREFIX_BYTES);
+    return new CellSteps(
+      this.cursor({ lower, upper, mostPassed: rests ? MAX_PASSED : Infinity }),
+      headLength + CELL_PREFIX_BYTES,
+    );
   }
 
   private writeCell(tag: number, key: Uint8Array): number {
@@ -388,6 +394,9 @@ async function loadRest(cursor: Cursor, made: number): Promise<void> {
     cursor.close();
   }
 }
+
+/** The deleted elements that a scan which rests passes in one tick. */
+const MAX_PASSED = 1_000;
 
 /** An empty scan. */
 const NO_STEPS: ElementSteps = { key: EMPTY, value: EMPTY, next: () => false, close: () => {} };

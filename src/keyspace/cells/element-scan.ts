@@ -13,17 +13,21 @@ export interface ElementScan extends ElementSteps {
   readonly tag: number;
 }
 
-/**
- * Opens a scan over the elements after the view's changes. The scan stays valid after the view's tick. It copies the
- * staged bytes for that, because they may belong to the store, unless `isLasting` says that they do not.
- */
-export function scanAll(elements: Elements, isLasting = (_bytes: Uint8Array): boolean => false): ElementScan {
-  const kept = (bytes: Uint8Array): Bytes => (isLasting(bytes) ? bytes : pooledCopy(bytes));
+interface ScanOptions {
+  /** Staged bytes are copied, because they may belong to the store, unless this says that they do not. */
+  readonly isLasting?: (bytes: Uint8Array) => boolean;
+  /** See `CellElements.everyStep`. */
+  readonly rests?: boolean;
+}
+
+/** Opens a scan over the elements after the view's changes. The scan stays valid after the view's tick. */
+export function scanAll(elements: Elements, { isLasting, rests = false }: ScanOptions = {}): ElementScan {
+  const kept = (bytes: Uint8Array): Bytes => (isLasting?.(bytes) === true ? bytes : pooledCopy(bytes));
   const { base } = elements;
   let stored: ElementScan | undefined;
   if (base instanceof CutValue) {
     stored = Object.assign(new CutValue(kept(base.value), base.pieceBytes).steps(ELEMENT, {}), { tag: ELEMENT });
-  } else if (base instanceof CellElements) stored = base.everyStep();
+  } else if (base instanceof CellElements) stored = base.everyStep({ rests });
   if (stored !== undefined && elements.staged.length + elements.dropped.length === 0) return stored;
   const listed: PackedElement[] = [];
   const inMemory = stored !== undefined || base === PackedElements.NONE ? elements.staged : elements.merged();

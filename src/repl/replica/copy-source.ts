@@ -251,7 +251,7 @@ export class CopySource {
     const { store } = this.deps;
     if (this.shown.size >= MAX_OPEN_COPIES) return new Failed('too many collection copies are in progress');
     const head = Buffer.from(row, 'latin1');
-    const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep();
+    const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep({ rests: true });
     this.last = (this.last + 1) >>> 0;
     const copy = this.last;
     const shown = { steps, part: 1, idle: this.idleTimer(copy) };
