@@ -25,7 +25,8 @@ export function* partsByKey({ keys }: CommandRow, { bytes, starts, ends, count }
   }
 }
 
-export function replyOfParts({ byKey }: CommandRow, replies: readonly Reply[]): Reply {
+export function replyOfParts({ byKey }: CommandRow, runs: readonly { readonly reply: Reply }[]): Reply {
+  const replies: readonly Reply[] = runs.map(({ reply }) => reply);
   const failed = replies.find((reply) => reply instanceof ErrorReply);
   if (failed !== undefined || byKey === 'last') return failed ?? (replies.at(-1) as Reply);
   if (byKey === 'each') return (replies as readonly Reply[][]).flat();

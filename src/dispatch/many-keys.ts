@@ -71,13 +71,7 @@ export async function runManyKeys<T>(server: Server, many: ManyKeys<T>): Promise
       };
       if (runs.push(await step(runPart, () => view.readAhead(keys))) % CHECK_PARTS === 0) budget.check();
     }
-    const run = joinedRun(
-      replyOfParts(
-        command,
-        runs.map(({ reply }) => reply),
-      ),
-      runs,
-    );
+    const run = joinedRun(replyOfParts(command, runs), runs);
     return await step(() => many.finish(run));
   } catch (thrown) {
     throw thrown instanceof OutOfMemory ? asFault(thrown, command.name, env.log) : thrown;

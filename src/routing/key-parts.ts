@@ -88,10 +88,6 @@ export class KeyParts {
     }
     if (bytes > MAX_STATE_BYTES)
       return { ran: handler.dropped(handler.large.tooLarge()), writes: new Map(), uploads: NO_UPLOADS };
-    const reply = replyOfParts(
-      command,
-      runs.map((run) => run.reply),
-    );
-    return { ran: [joinedRun(reply, runs)], writes, uploads: NO_UPLOADS };
+    return { ran: [joinedRun(replyOfParts(command, runs), runs)], writes, uploads: NO_UPLOADS };
   }
 }

@@ -190,11 +190,7 @@ export class SeveralReads {
         throw asFault(thrown, command.name, handler.server.env.log);
       }
     }
-    const reply = replyOfParts(
-      command,
-      runs.map((run) => run.reply),
-    );
-    return { run: joinedRun(reply, runs), isOfOneMoment: false };
+    return { run: joinedRun(replyOfParts(command, runs), runs), isOfOneMoment: false };
   }
 
   private runAtOnce(client: Client, call: RowCommand, states: States): Attempt {
