@@ -135,6 +135,8 @@ export interface MeetingHost {
   lost(connection: BusConnection, hello: HelloPeer, reason: string): void;
   /** Called when an authenticated node refuses this one because another process has its identity. */
   foundDuplicate(duplicate: DuplicateNode): void;
+  /** Called whenever a call finds a node of another cluster. */
+  foundForeign(address: string): void;
   /** Looks for a third node through which the peer can be reached. */
   seekDetour(peer: BusPeer): void;
   /** Sends a waiting message to the peer that was found at its address. */
@@ -356,6 +358,7 @@ export class BusMeeting implements ConnectionHost {
     if (call.connection !== undefined) this.callOf.delete(call.connection);
     for (const message of call.waiting) this.host.run(message, peer, call.address);
     for (const wanted of call.peers) if (wanted !== peer) wanted.missed();
+    if (peer.isForeign) this.host.foundForeign(call.address);
   }
 
   // --- events of links ---------------------------------------------------------------------------------------------

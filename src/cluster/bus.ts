@@ -132,6 +132,8 @@ type SharedByPeers = { -readonly [Name in keyof PeerHost]: PeerHost[Name] };
 export class Bus {
   /** Called with the topology epoch of each notice. */
   readonly onEpoch = new Emitter<[from: NodeName, epoch: number]>();
+  /** Called with the address of each call that has found a node of another cluster. */
+  readonly onForeign = new Emitter<[address: string]>();
   readonly delays: PeerDelays;
   readonly detours: Detours;
   private readonly options: BusOptions;
@@ -586,6 +588,7 @@ export class Bus {
       admission: (name, clusterId) => this.options.admission?.(name, clusterId) ?? 'guest',
       checkCredentials: (applicant) => this.options.checkCredentials?.(applicant),
       seekDetour: (peer) => this.detours.seek(peer),
+      foundForeign: (address) => this.onForeign.emit(address),
       foundLost: () => this.options.onLost?.(),
       nowMs: () => this.clockMs(),
       listeningMs: () => this.listening.nowMs,

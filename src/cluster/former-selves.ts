@@ -7,8 +7,10 @@ import { machineOf } from './machines.ts';
 import type { Member } from './member.ts';
 import { ownersOf, type SlotEntry } from './slot-stretches.ts';
 
+type Name = Pick<Member, 'host' | 'busPort' | 'dataCentre'>;
+
 /** Whether the other nodes would look for both members in the same place. */
-export function hasSameName(a: Member, b: Member): boolean {
+export function hasSameName(a: Name, b: Name): boolean {
   return a.busPort === b.busPort && a.host === b.host && a.dataCentre === b.dataCentre;
 }
 

@@ -4,8 +4,8 @@
  *
  * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
  * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `caps=<digest of its capabilities>`,
- * `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`, and
- * its ports (member-ports.ts). Unknown fields are ignored.
+ * `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`,
+ * `claimed=<cluster id>` if another cluster claims it, and its ports (member-ports.ts). Unknown fields are ignored.
  *
  * The durable value `swim-lives` counts the starts of this node, in decimal. A process begins with incarnation starts ×
  * 65,536, which is above all earlier ones unless an earlier process used more than 65,536. In that case the first
@@ -53,6 +53,8 @@ export interface About {
   readonly isHolding?: boolean;
   /** The member's data makes `allkeys` the default of `acl-keyspace-commands`. */
   readonly keepsRedisRule?: boolean;
+  /** The cluster that the member has founded, if another one claims its address (repl/topology/founding-core.ts). */
+  readonly claimedCluster?: string | undefined;
   /** Undefined if the member's release does not gossip its ports, or it has no client ports. */
   readonly ports?: MemberPorts | undefined;
 }
@@ -246,7 +248,7 @@ export class Membership {
 }
 
 function aboutText(
-  { epoch, version, ports, isRecovering, digest, isHolding, keepsRedisRule }: About,
+  { epoch, version, ports, isRecovering, digest, isHolding, keepsRedisRule, claimedCluster }: About,
   sinceMs: number,
 ): string {
   const words = [`epoch=${epoch} version=${version} since=${sinceMs}`];
@@ -254,6 +256,7 @@ function aboutText(
   if (digest !== undefined) words.push(`caps=${digest}`);
   if (isHolding === true) words.push('hold=1');
   if (keepsRedisRule === true) words.push('acl=allkeys');
+  if (claimedCluster !== undefined) words.push(`claimed=${claimedCluster}`);
   if (ports !== undefined) words.push(portWords(ports));
   return words.join(' ');
 }
@@ -273,6 +276,7 @@ export function aboutOf(text: string): About {
     ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
     ...(words.get('hold') === '1' ? { isHolding: true } : {}),
     ...(words.get('acl') === 'allkeys' ? { keepsRedisRule: true } : {}),
+    ...(words.has('claimed') ? { claimedCluster: words.get('claimed') } : {}),
     ...(digest === undefined ? {} : { digest }),
   };
   const ports = portsOf(words);

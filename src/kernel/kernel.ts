@@ -2,7 +2,7 @@
 
 import type { Bus } from '../cluster/bus.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
-import type { Membership } from '../cluster/membership.ts';
+import type { About, Membership } from '../cluster/membership.ts';
 import type { Peers } from '../cluster/peers.ts';
 import type { Config } from '../config/config.ts';
 import type { Engine } from '../engine/engine.ts';
@@ -81,7 +81,7 @@ export interface Boot {
 export type ClusterKernel = Kernel & ClusterBase;
 
 /** What gossip says about this node, apart from what the kernel knows. */
-export const SELF_DESCRIPTION = hook<() => { readonly isRecovering: boolean; readonly ports: MemberPorts }>(
+export const SELF_DESCRIPTION = hook<() => Pick<About, 'isRecovering' | 'ports' | 'claimedCluster'>>(
   'self description',
   'cluster',
 );

@@ -20,6 +20,7 @@ import { clusterEvictionModule, evictionModule, evictorModule } from '../feature
 import { expiryModule } from '../wiring/expiry/module.ts';
 import { feedsModule } from '../wiring/feeds.ts';
 import { followingModule } from '../wiring/following.ts';
+import { foundingModule } from '../wiring/founding.ts';
 import { handoffModule } from '../wiring/handoff.ts';
 import { healingModule } from '../wiring/healing/module.ts';
 import { historyModule } from '../features/history/module.ts';
@@ -82,6 +83,7 @@ export const MODULES: readonly Module[] = [
   batchesModule,
   largeValuesModule,
   topologyModule,
+  foundingModule,
   runnerModule,
   lookupsModule,
   syncsModule,

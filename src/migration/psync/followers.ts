@@ -43,6 +43,8 @@ export interface FollowersDeps {
   readonly feed: FeedDeps;
   readonly records: Records;
   readonly jobs: Jobs;
+  /** Resolves to an error if this node may be empty by mistake, so that a copy would only empty the follower. */
+  whyNoCopy(): Promise<string | undefined>;
   /** Returns the identity with which this node opens a TLS connection. */
   tls(): TlsIdentity;
 }
@@ -66,6 +68,8 @@ export class Followers implements FollowerControl {
     const { feed, records } = this.deps;
     const { server } = feed;
     if (!mayReadAll(client, 'psync')) throw new CommandError(NOT_ALL_KEYS);
+    const refusal = await this.deps.whyNoCopy();
+    if (refusal !== undefined) throw new CommandError(refusal);
     if (server.following.isOn) throw new CommandError(IS_FOLLOWING);
     const address = { host: greeting.host ?? hostIn(client.connection.peer), port: greeting.port ?? 0 };
     if (isKvorum(greeting)) throw new CommandError(IS_KVORUM);

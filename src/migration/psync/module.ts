@@ -7,6 +7,7 @@ import { FOLLOWER_CONTROL } from '../../dispatch/node-services.ts';
 import { changesModule } from '../../features/change-feed/module.ts';
 import { defineModule } from '../../kernel/module.ts';
 import { callerTls } from '../../kernel/tls.ts';
+import { foundingModule } from '../../wiring/founding.ts';
 import { sharedValuesModule } from '../../wiring/shared-values/module.ts';
 import { FLUSHED_SLOTS } from './flushes.ts';
 import { Followers } from './followers.ts';
@@ -15,13 +16,19 @@ import { Records } from './records.ts';
 
 export const followersModule = defineModule({
   name: 'followers',
-  needs: { changes: changesModule, sharedValues: sharedValuesModule },
+  needs: { changes: changesModule, sharedValues: sharedValuesModule, founding: foundingModule },
   methods: [FLUSHED_SLOTS],
   dataCommands: [followerRead],
-  create(kernel, { changes }) {
+  create(kernel, { changes, founding }) {
     const { server, jobs, hooks, config, env, peers } = kernel;
     const records = new Records(kernel);
-    const followers = new Followers({ feed: changes.deps, records, jobs, tls: () => callerTls(config, env.disk) });
+    const followers = new Followers({
+      feed: changes.deps,
+      records,
+      jobs,
+      whyNoCopy: async () => await founding?.founding.whyNoCopy(),
+      tls: () => callerTls(config, env.disk),
+    });
     peers.serve(FLUSHED_SLOTS, () => server.keyspace.state.slotMarks.slots);
     hooks.provide(FOLLOWER_CONTROL, followers);
     return {

@@ -11,9 +11,11 @@
 
 import { Lifetime } from '../../background/lifetime.ts';
 import { retryMs } from '../../background/retry.ts';
+import type { DurableValues } from '../../schema/durable-values.ts';
 import type { Policy } from '../../schema/policy.ts';
 import { must } from '../../util/assert.ts';
 import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
+import { Emitter } from '../../util/emitter.ts';
 import type { Answer, Arrival, Bus } from '../../cluster/bus.ts';
 import { CLUSTER_ID_RANDOM_BYTES, newClusterId } from '../../cluster/cluster-id.ts';
 import { busMethod, METHOD_ANSWERED, METHOD_FAILED } from '../../cluster/bus-method.ts';
@@ -30,7 +32,7 @@ import { TopologyError, type TopologyRegister } from './topology-register.ts';
 import type { TopologyVoter } from './topology-voter.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
-import { encodeJoin, decodeJoin, type Entry, type JoinRequest } from './join-message.ts';
+import { encodeJoin, decodeJoin, type Claim, type Entry, type JoinRequest } from './join-message.ts';
 import { entering, NOT_A_MEMBER, updating } from './join-plans.ts';
 
 /** How long a member may take to admit a node. Admission changes the topology document, whose voters may be busy. */
@@ -53,7 +55,7 @@ export const JOIN = method({
   number: busMethod.JOIN,
   since: '967697f',
   route: 'new node → member, or the reverse',
-  purpose: 'join a cluster, or invite a node',
+  purpose: 'join a cluster, invite a node, or claim its address',
   priority: priority.CONTROL,
   request: { encode: encodeJoin, decode: decodeJoin },
   answer: wire.rest,
@@ -63,6 +65,7 @@ export interface TopologyJoinOptions {
   /** Set if this node is a shard. */
   readonly shard?: JoiningShard | undefined;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
+  readonly values: DurableValues;
   readonly keeper: TopologyKeeper;
   /** The initial key policies (schema/policy.ts) if this node founds a cluster. By default there are none. */
   readonly policies?: readonly Policy[];
@@ -93,6 +96,9 @@ export interface TopologyJoinOptions {
 /** The name of the durable value with the policies of a cluster that was restored from a backup, as JSON. */
 export const RESTORED_POLICIES = 'restored-policies';
 
+/** The name of the durable value with the id of the cluster that this node has founded without keys. */
+const FOUNDED_EMPTY = 'founded-empty';
+
 /**
  * Before a single node admits another, it scans its data for values that cannot be replicated (`whyAlone`). A clean
  * result is reused for this long, because the joining node may time out during the scan and ask again.
@@ -107,6 +113,9 @@ function isRefusal(error: unknown): error is EngineError {
 export type Attempt = { readonly kind: 'joined' } | { readonly kind: 'failed'; readonly reason: string };
 
 export class TopologyJoin {
+  readonly onClaim = new Emitter<[claim: Claim]>();
+  /** While this is set, no other machine is admitted. */
+  whyClosed: string | undefined = undefined;
   private readonly options: TopologyJoinOptions;
   private readonly env: TopologyJoinOptions['env'];
   private readonly keeper: TopologyKeeper;
@@ -122,6 +131,16 @@ export class TopologyJoin {
     this.options = options;
     this.env = options.env;
     this.keeper = options.keeper;
+  }
+
+  /** Whether this node has founded its present cluster, and had no keys then. */
+  get hasFoundedEmpty(): boolean {
+    return textOf(this.options.values.getValue(FOUNDED_EMPTY) ?? EMPTY) === this.keeper.clusterId;
+  }
+
+  /** Tells the node at the member's address, which belongs to another cluster, whose place it has taken. */
+  claim(member: Entry): void {
+    void this.ask(busAddress(member), { kind: 'claim', member, caller: this.options.entry });
   }
 
   /**
@@ -233,6 +252,11 @@ export class TopologyJoin {
       answer(utf8(thrown.message), METHOD_FAILED);
       return;
     }
+    if (request.kind === 'claim') {
+      answer(EMPTY, METHOD_ANSWERED);
+      this.onClaim.emit(request);
+      return;
+    }
     const answered = request.kind === 'invite' ? this.follow(request.address) : this.admit(request);
     answered.then(
       (payload) => answer(payload, METHOD_ANSWERED),
@@ -246,13 +270,15 @@ export class TopologyJoin {
 
   // --- requests of other nodes -------------------------------------------------------------------------------------
 
-  private async admit(request: Exclude<JoinRequest, { kind: 'invite' }>): Promise<Uint8Array> {
+  private async admit(request: Exclude<JoinRequest, { kind: 'invite' | 'claim' }>): Promise<Uint8Array> {
     const { keeper } = this;
     if (keeper.self === 0) throw new TopologyError('refused', NOT_A_MEMBER);
     const { entry, holdsKeys } = request;
     const isMember = keeper.topology?.members.some((member) => member.identity === entry.identity) === true;
     if (holdsKeys && !isMember) throw new TopologyError('refused', 'a node that has keys of its own cannot join');
-    const reason = isMember ? undefined : await this.whyNoneJoins();
+    const reason = isMember
+      ? undefined
+      : ((await this.whyNoneJoins()) ?? (request.kind === 'join' ? this.whyClosed : undefined));
     if (reason !== undefined) throw new TopologyError('refused', `no node can join: ${reason}`);
     const machine = request.kind === 'shard' ? await this.machineForShard() : undefined;
     const plan = entering(entry, this.options.bus.capabilitiesOf(entry.identity), machine, (id) =>
@@ -316,6 +342,7 @@ export class TopologyJoin {
     const clusterId = newClusterId(this.env.random.bytes(CLUSTER_ID_RANDOM_BYTES));
     const { entry, replicas, policies = [] } = this.options;
     const features = this.options.features?.() ?? [];
+    if (!this.options.holdsKeys()) await this.options.values.setValue(FOUNDED_EMPTY, utf8(clusterId));
     await this.keeper.adopt({ ...foundTopology(clusterId, entry, replicas), policies, features });
     this.env.log.info('founded a cluster', { event: 'member', cluster: clusterId });
   }
@@ -327,7 +354,7 @@ export class TopologyJoin {
   }
 
   /** Joins the cluster of the member at `address`. A machine that is a cluster of its own does so as a whole. */
-  private async leaveFor(address: string): Promise<Attempt> {
+  async leaveFor(address: string): Promise<Attempt> {
     const { shard } = this.options;
     const machines = byMachine(this.keeper.topology?.members ?? []).size;
     if (shard === undefined || machines > 1 || (machines === 0 && shard.isFirst)) return await this.moveAlone(address);

@@ -88,7 +88,9 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
       const info = fieldsIn(await server.callList(infoCommand(member)));
       const id = info.get('node_id');
       if (member !== undefined && !isThere({ member }) && id !== undefined && id !== member.id) {
-        return failed('replaced', 'another node runs at its address');
+        // Only these fields say something about the member.
+        const claim = new Map([...info].filter(([name]) => name.startsWith('address_claimed')));
+        return { ...failed('replaced', 'another node runs at its address'), info: claim };
       }
       const isPiling = numberIn(info, 'client_recent_max_output_buffer') >= UNREAD_BYTES;
       const slowLog = ['SLOWLOG', 'GET', String(SLOW.count)];

@@ -159,6 +159,7 @@ function ofNode(node: NodeFacts, { cluster, nodes }: ClusterFacts, asked: NodeFa
   const { address, contact, failure = '', info } = node;
   if (contact === 'answers') {
     return [
+      ...ofClaim(node),
       ...ofLostNode(node),
       ...ofRecovery(node),
       ...ofFollowing(address, info),
@@ -168,6 +169,7 @@ function ofNode(node: NodeFacts, { cluster, nodes }: ClusterFacts, asked: NodeFa
       ...ofLoad(node),
     ];
   }
+  if (info.has('address_claimed_reason')) return ofClaim(node);
   if (hasSuccessor(node, nodes)) {
     return [
       problem(
@@ -186,6 +188,13 @@ function ofNode(node: NodeFacts, { cluster, nodes }: ClusterFacts, asked: NodeFa
   }
   if (contact === 'refuses' || isThere(node)) return [ofFailure(address, failure)];
   return [ofGoneNode(node, asked)];
+}
+
+function ofClaim({ address, info }: NodeFacts): Finding[] {
+  const what = info.get('address_claimed_reason');
+  return what === undefined
+    ? []
+    : [problem(`${address} serves no keys: ${what}`, info.get('address_claimed_remedy') ?? '')];
 }
 
 function ofRecovery({ address, member }: NodeFacts): Finding[] {

@@ -16,6 +16,7 @@ import { busAddress } from '../../repl/topology/topology-keeper.ts';
 import type { ForwardServer } from '../../routing/forward-server.ts';
 import { must } from '../../util/assert.ts';
 import { batchesModule } from '../batches.ts';
+import { foundingModule } from '../founding.ts';
 import { leasesModule } from '../leases.ts';
 import { recoveryModule } from '../recovery.ts';
 import { repairModule } from '../repair.ts';
@@ -41,6 +42,7 @@ export const memberModule = defineClusterModule({
     leases: leasesModule,
     batches: batchesModule,
     topology: topologyModule,
+    founding: foundingModule,
     runner: runnerModule,
     shardReach: shardReachModule,
   },
@@ -52,7 +54,11 @@ export const memberModule = defineClusterModule({
     const selves = new KnownSelves(engine, kernel.entry.identity);
     if (keeper.topology !== undefined) selves.follow(keeper.topology, keeper.topology);
     keeper.onTopology((next, previous) => selves.follow(next, previous));
-    hooks.provide(SELF_DESCRIPTION, () => ({ isRecovering: isRecovering(), ports: needs.shardReach.reach.told() }));
+    hooks.provide(SELF_DESCRIPTION, () => ({
+      isRecovering: isRecovering(),
+      ports: needs.shardReach.reach.told(),
+      claimedCluster: needs.founding.founding.claimedCluster,
+    }));
     peers.hearBytes(SWIM, membership.onNotice);
     return {
       selves,

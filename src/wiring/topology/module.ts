@@ -61,6 +61,7 @@ export const topologyModule = defineClusterModule({
     const { shard } = server.machine;
     const joining = new TopologyJoin({
       env,
+      values: engine,
       keeper,
       register,
       voter,

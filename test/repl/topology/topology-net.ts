@@ -146,6 +146,7 @@ export class TopologyNode {
     const { register } = this;
     this.joining = new TopologyJoin({
       env,
+      values,
       keeper,
       register,
       voter,

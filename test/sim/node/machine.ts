@@ -72,6 +72,8 @@ export class Machine {
   readonly clock: MachineClock;
   readonly host: Host;
   disk: SimDisk;
+  /** The command line of the next start. */
+  args: readonly string[];
   /** The product, while it serves. */
   node: Node | undefined;
   /** Each start copies these to `disk.faults`, so changing them does not affect a running machine. */
@@ -109,6 +111,7 @@ export class Machine {
     this.world = world;
     this.options = options;
     this.name = options.name;
+    this.args = options.args;
     this.random = world.random.split(options.name);
     this.clock = new MachineClock(world.loop, { offsetMs: options.skewMs ?? 0, drift: options.drift ?? 0 });
     this.host = world.network.addHost(options.name, true);
@@ -153,7 +156,7 @@ export class Machine {
       world.loop.post(RESTART_AFTER_FATAL_MS * 1000, () => this.start());
     };
     world.note(`${this.name} starts, life ${this.lives}`);
-    const config = Config.load(env.disk, { args: this.options.args });
+    const config = Config.load(env.disk, { args: this.args });
     Node.start({
       env,
       config,
