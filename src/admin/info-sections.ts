@@ -169,7 +169,7 @@ export function clientMemory(server: Server): number {
 }
 
 export function persistenceFields(server: Server): InfoFields {
-  const isFailing = server.keyspace.store.refusal !== undefined;
+  const isFailing = server.keyspace.store.isFull || server.keyspace.store.refusal !== undefined;
   const { saves } = server;
   const { save, rewrite } = saves;
   const nowUs = server.env.clock.monotonicUs();
@@ -356,7 +356,7 @@ export function kvorumFields(server: Server): InfoFields {
     ['koffi_error', server.machine.koffiError ?? ''],
     ['stored_features', server.keyspace.features.names.join(',')],
     ['appendfsync', server.config.get('appendfsync')],
-    ['writes_refused', server.keyspace.store.refusal?.code ?? 'no'],
+    ['writes_refused', server.keyspace.store.isFull ? 'disk-full' : (server.keyspace.store.refusal?.code ?? 'no')],
     ['write_delay_ms', server.keyspace.store.writeDelayMs],
     ['admission_waiting_clients', server.stats.traffic.admission?.waiting ?? 0],
     ['admission_commands_in_flight', server.stats.traffic.admission?.inFlight ?? 0],

@@ -11,7 +11,7 @@ const COMBINED_SECTIONS = new Set(
 
 /** Numbers that are no amounts, or that count what all shards have in common. The machine shows the highest. */
 const HIGHEST =
-  /ratio$|amplification|_max_|max_us|perc$|_time$|_time_sec$|_age_|_sequence$|delay|loading|enabled|in_progress|scheduled|counting|refusing|^total_system|^number_of|^avg_ttl|_member$/;
+  /ratio$|amplification|_max_|max_us|perc$|_time$|_time_sec$|_age_|_sequence$|delay|loading|enabled|in_progress|scheduled|counting|refusing|^total_system|^number_of|^avg_ttl|_member$|^disk_fill_rate$/;
 
 type Fields = Map<string, string[]>;
 

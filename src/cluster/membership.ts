@@ -3,7 +3,7 @@
  * and reports delays of the event loop to it.
  *
  * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
- * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `caps=<digest of its capabilities>`,
+ * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `full=1` while its disk is full, `caps=<digest of its capabilities>`,
  * `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`,
  * `claimed=<cluster id>` if another cluster claims it, and its ports (member-ports.ts). Unknown fields are ignored.
  *
@@ -47,6 +47,8 @@ export interface About {
   readonly version: string;
   /** The member does not vote on some of its slots until it has recovered writes that it may have lost. */
   readonly isRecovering?: boolean;
+  /** The member's disk has no room for more data. */
+  readonly isFull?: boolean;
   /** The digest of the member's capabilities. Undefined if its release does not gossip one. */
   readonly digest?: string;
   /** The member has `preserve-downgrade yes`. */
@@ -248,11 +250,12 @@ export class Membership {
 }
 
 function aboutText(
-  { epoch, version, ports, isRecovering, digest, isHolding, keepsRedisRule, claimedCluster }: About,
+  { epoch, version, ports, isRecovering, isFull, digest, isHolding, keepsRedisRule, claimedCluster }: About,
   sinceMs: number,
 ): string {
   const words = [`epoch=${epoch} version=${version} since=${sinceMs}`];
   if (isRecovering === true) words.push('recovering=1');
+  if (isFull === true) words.push('full=1');
   if (digest !== undefined) words.push(`caps=${digest}`);
   if (isHolding === true) words.push('hold=1');
   if (keepsRedisRule === true) words.push('acl=allkeys');
@@ -274,6 +277,7 @@ export function aboutOf(text: string): About {
     epoch: Number.isSafeInteger(epoch) && epoch > 0 ? epoch : 0,
     version: words.get('version') ?? '',
     ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
+    ...(words.get('full') === '1' ? { isFull: true } : {}),
     ...(words.get('hold') === '1' ? { isHolding: true } : {}),
     ...(words.get('acl') === 'allkeys' ? { keepsRedisRule: true } : {}),
     ...(words.has('claimed') ? { claimedCluster: words.get('claimed') } : {}),

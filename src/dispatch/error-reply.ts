@@ -2,7 +2,7 @@ import { CommandError } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { EngineError, isStorageError } from '../engine/engine-error.ts';
 import type { Log } from '../env/env.ts';
-import { refusedWrites } from './refusals.ts';
+import { refusedWrites } from './disk-room.ts';
 
 /** The error reply for what a handler or the store threw. Throws anything else again, which ends the process. */
 export function errorReplyOf(thrown: unknown, log: Log): ErrorReply {

@@ -70,6 +70,14 @@ export interface SentinelElection {
   readonly newest: { readonly master: string } | undefined;
 }
 
+/** The members whose disks are full (cluster/full-members.ts). */
+export interface FullReplicas {
+  readonly isAny: boolean;
+  /** Returns the addresses of those that keep the slot, or any slot, from taking more data. */
+  closing(slot: number | undefined, isWeak: boolean): readonly string[];
+}
+
+export const FULL_REPLICAS = hook<FullReplicas>('full replicas', 'cluster');
 export const SENTINEL_ELECTION = hook<SentinelElection>('sentinel election', 'cluster');
 export const INDEX_CATALOG = hook<IndexCatalog>('index catalog', 'node');
 export const EVICTION_CONTROL = hook<EvictionControl>('eviction control', 'node');
@@ -95,6 +103,7 @@ function useAll(hooks: Hooks) {
     cluster: hooks.use(CLUSTER_FACADE),
     peers: hooks.use(CLUSTER_PEERS),
     rows: hooks.use(SHARED_ROWS),
+    fullReplicas: hooks.use(FULL_REPLICAS),
     repair: hooks.use(REPAIR_CONTROL),
     restore: hooks.use(NODE_RESTORE),
     syncedCopies: hooks.use(SYNCED_COPIES),
@@ -124,6 +133,10 @@ export class NodeServices {
 
   get eviction(): EvictionControl {
     return this.hooked.eviction();
+  }
+
+  get fullReplicas(): FullReplicas | undefined {
+    return this.hooked.fullReplicas.provider;
   }
 
   get keyUses(): UseCounter {

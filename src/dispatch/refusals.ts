@@ -8,6 +8,7 @@ import type { Args } from '../commands/args.ts';
 import type { AnyCommand, Client, ClientContext } from './client.ts';
 import { NO_AUTH, onlySubscribing, wrongArity } from '../commands/errors.ts';
 import { ErrorReply } from '../commands/reply.ts';
+import { refusedWrites } from './disk-room.ts';
 import { isRefusedWhenFull, OOM } from './oom.ts';
 import { definesIndex, READ_ONLY } from './following.ts';
 import { isForGuests, isGuest } from './sentinel-port.ts';
@@ -87,7 +88,7 @@ export class Refusals {
   }
 
   private ofState(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
-    return this.ofMemory(client, command, args) ?? this.ofWrite(client, command) ?? this.ofBusyScript(command);
+    return this.ofMemory(client, command, args) ?? this.ofWrite(client, command, args) ?? this.ofBusyScript(command);
   }
 
   private ofMemory(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
@@ -101,7 +102,7 @@ export class Refusals {
   }
 
   /** Why the command cannot write now. Returns undefined if it can, or is not a write. */
-  private ofWrite(client: Client, command: AnyCommand): ErrorReply | undefined {
+  private ofWrite(client: Client, command: AnyCommand, args: Args): ErrorReply | undefined {
     const writes =
       command.runs === 'queue' ? client.queue?.some((queued) => isWrite(queued.command)) : isWrite(command);
     if (writes !== true) return undefined;
@@ -109,12 +110,9 @@ export class Refusals {
       return new ErrorReply(READ_ONLY);
     const refused = this.server.keyspace.store.refusal;
     // An overload is temporary: the command waits for it (`untilWritable`).
-    if (refused === undefined || refused.code === 'overloaded') return undefined;
-    // Shared rows are written by their replicas, of which a majority may have space.
-    if (refused.code === 'disk-full' && this.server.rows?.isShared === true) return undefined;
-    // On a full disk a command that only removes is passed on to the store, which decides.
-    if (refused.code === 'disk-full' && mayFreeSpace(client, command)) return undefined;
-    return new ErrorReply(refusedWrites(refused.message));
+    return refused?.code === 'closing'
+      ? new ErrorReply(refusedWrites(refused.message))
+      : this.server.diskRoom.refusal(client, command, args);
   }
 
   private unknown(args: Args): ErrorReply {
@@ -133,16 +131,6 @@ export class Refusals {
 /** While a restore or REPLICAOF loads the keys, tools and operators still need to see the cluster. */
 export function worksWhileLoading(command: AnyCommand): boolean {
   return command.flags.includes('loading') || (command.doc.group === 'cluster' && !command.name.endsWith('keysinslot'));
-}
-
-export function refusedWrites(reason: string): string {
-  return `MISCONF Kvorum is currently refusing writes: ${reason}`;
-}
-
-/** Whether the command is one that Redis allows when memory is short (DEL, FLUSHALL, …). */
-function mayFreeSpace(client: Client, command: AnyCommand): boolean {
-  if (command.runs !== 'queue') return !command.flags.includes('denyoom');
-  return client.queue?.every((queued) => !queued.command.flags.includes('denyoom')) === true;
 }
 
 export function unknownCommand(args: Args): ErrorReply {

@@ -48,6 +48,7 @@ import { commandNames } from './command-names.ts';
 import { ServerStats } from './observe/server-stats.ts';
 import { announceExpiries, announceEviction } from './vanished-keys.ts';
 import { ClientIds } from './client-ids.ts';
+import { DiskRoom } from './disk-room.ts';
 
 export class Server extends NodeServices {
   readonly env: Env;
@@ -103,6 +104,7 @@ export class Server extends NodeServices {
     // A replica refuses the writes of clients anyway, and must apply those of its source.
     void this.closure.end();
   });
+  readonly diskRoom: DiskRoom = new DiskRoom(this);
   readonly countCache: CountCache = new CountCache(this);
   /** All rows of the command table, in its order; set once the table is complete. */
   commands: readonly AnyCommand[] = [];

@@ -1,11 +1,18 @@
 /**
- * Whether the disk has room for writes. It is full when less is free than the reserve, with which tables can still be
- * merged, or when a write has failed for lack of space.
+ * Whether the disk has room for writes. A reserve is kept, with which tables can still be flushed and merged.
  *
- * A full disk takes a few more writes that only delete: they free space once they are in tables.
+ * ```
+ * full        less is free than the reserve: the caller takes no more data, but may still make the writes that
+ *             deleting needs, such as locks, shortened lists and repairs
+ * exhausted   less is free than the part of the reserve that is not lent for those, or a write has failed for lack of
+ *             space: only writes that say that they free space are taken, up to an allowance
+ * ```
+ *
+ * Invariant: an exhausted disk is full.
  */
 
 import { DiskError, type Env, type Timer } from '../env/env.ts';
+import { DiskTrend } from './disk-trend.ts';
 
 /** How often free disk space is checked. */
 const SPACE_INTERVAL_MS = 1000;
@@ -19,37 +26,67 @@ const MAX_RETRY_MS = 60_000;
 /** A full disk accepts writes again at this many times the reserve, so that single tables do not toggle it. */
 const RESUME_FACTOR = 1.25;
 
-/** Part of the reserve that deletions may use on a full disk. */
+/** Part of the reserve that deletions may use on an exhausted disk. It is renewed while twice as much is free. */
 const FREEING_PART = 1 / 8;
+
+/** With less than this part of the reserve, even a small write is likely to fail. */
+const LAST_PART = 1 / 32;
+
+/** The space is also checked after writes of this part of the reserve, since a second's writes could use all of it. */
+const UNCHECKED_PART = 1 / 16;
+
+/** Each flush adds a table to level 0, so a disk that is only full flushes at every so many checks. */
+const CHECKS_PER_FLUSH = 5;
 
 interface DiskSpaceOptions extends Pick<Env, 'clock' | 'disk' | 'log' | 'timers'> {
   readonly directory: string;
   readonly reserveBytes: number;
+  /** The part of the reserve that any write may use. */
+  readonly lentPart: number;
   /** Writes something that is needed anyway. Throws a `DiskError` if there is no space for it. */
   keepSpare(): void;
   /** Brings into tables what was written. */
   flush(): Promise<void>;
-  onChange(isFull: boolean): void;
+  isFlushing(): boolean;
+  onChange(): void;
 }
 
 export class DiskSpace {
   isFull = false;
+  isExhausted = false;
+  readonly trend = new DiskTrend();
   readonly #options: DiskSpaceOptions;
   #timer: Timer | undefined;
   /** When writes are tried again although a quota was used up, and the pause before that. */
   #retryUs = 0;
   #retryMs = 0;
-  /** Bytes written while the disk is full, and whether some of them are not being flushed yet. */
+  #freeBytes = Infinity;
+  /** The same, or 0 if a write has failed since the last check or a quota is used up. */
+  #usableBytes = 0;
+  /** Bytes written while the disk is exhausted. */
   #reserveUsed = 0;
-  #freesAwaitFlush = false;
+  /** The bytes of all batches: now, at the last check, and at the last flush of a full disk. */
+  readonly #written = { now: 0, checked: 0, flushed: 0 };
+  #checks = 0;
 
   constructor(options: DiskSpaceOptions) {
     this.#options = options;
   }
 
-  /** Writes are taken while so many bytes are free. */
+  /** The disk is not full while so many bytes are free. */
   get neededBytes(): number {
     return this.#options.reserveBytes * (this.isFull ? RESUME_FACTOR : 1);
+  }
+
+  /** The space that a compaction may take, so that deletions can go on meanwhile. */
+  get roomBytes(): number {
+    return this.#freeBytes - this.#options.reserveBytes * FREEING_PART;
+  }
+
+  /** Whether an exhausted disk can begin a deletion. Half of the allowance is left for reclaiming the space. */
+  get takesDeletions(): boolean {
+    const { reserveBytes } = this.#options;
+    return this.#usableBytes >= reserveBytes * LAST_PART && this.#reserveUsed < (reserveBytes * FREEING_PART) / 2;
   }
 
   /**
@@ -57,33 +94,49 @@ export class DiskSpace {
    * slots.
    */
   start(): void {
-    this.#timer = this.#options.timers.every(SPACE_INTERVAL_MS, () => this.#check());
+    this.#timer = this.#options.timers.every(SPACE_INTERVAL_MS, () => {
+      this.#check();
+      if (this.isExhausted || (this.isFull && ++this.#checks % CHECKS_PER_FLUSH === 0)) this.#flushWhatFrees();
+    });
     this.#check();
   }
 
   close(): void {
     this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
-  /** On a full disk: whether this many bytes may be written to free space. */
+  /** `bytes`: of all batches since the store was opened. */
+  noteWritten(bytes: number): void {
+    const written = this.#written;
+    written.now = bytes;
+    if (bytes - written.checked <= this.#options.reserveBytes * UNCHECKED_PART || this.#timer === undefined) return;
+    this.#check();
+    // The WAL of a whole memtable would use up what is lent, especially if shards share the disk.
+    if (this.isFull) this.#options.timers.atTickEnd(() => this.#flushWhatFrees());
+  }
+
+  /** On an exhausted disk: whether this many bytes may be written to free space. */
   takesFromReserve(bytes: number): boolean {
     if (this.#reserveUsed + bytes > this.#options.reserveBytes * FREEING_PART) return false;
     this.#reserveUsed += bytes;
-    this.#freesAwaitFlush = true;
     return true;
   }
 
   /** A write has failed. If that was for lack of space, writes wait until the next check. */
   noteFull(error: unknown): void {
     if (!(error instanceof DiskError) || error.code !== 'ENOSPC' || this.isFull) return;
-    this.isFull = true;
     this.#retryLater();
     this.#options.log.warn('the disk is full: writes are refused', { cause: error.message });
-    this.#options.onChange(true);
+    this.isFull = true;
+    this.isExhausted = true;
+    this.#usableBytes = 0;
+    this.#options.onChange();
   }
 
   #check(): void {
-    const { disk, directory, log } = this.#options;
+    const { clock, disk, directory, log, reserveBytes, lentPart } = this.#options;
+    this.#written.checked = this.#written.now;
     let free: number;
     try {
       free = disk.freeBytes(directory);
@@ -91,16 +144,21 @@ export class DiskSpace {
       log.warn('failed to determine the free disk space', { cause: String(error) });
       return;
     }
-    const isFull = free < this.neededBytes || this.#isQuotaUsed();
-    if (isFull && this.#freesAwaitFlush) this.#flushWhatFrees();
-    if (isFull === this.isFull) return;
+    this.#freeBytes = free;
+    this.trend.note(clock.monotonicUs() / 1000, free);
+    const usable = (this.#usableBytes = free >= this.neededBytes && this.#isQuotaUsed() ? 0 : free);
+    const isFull = usable < this.neededBytes;
+    const isExhausted = isFull && usable < reserveBytes * (1 - lentPart) * (this.isExhausted ? RESUME_FACTOR : 1);
+    if (!isExhausted || (lentPart > 0 && usable >= 2 * FREEING_PART * reserveBytes)) this.#reserveUsed = 0;
+    const wasFull = this.isFull;
+    if (isFull === wasFull && isExhausted === this.isExhausted) return;
     this.isFull = isFull;
-    this.#reserveUsed = 0;
-    if (isFull) {
+    this.isExhausted = isExhausted;
+    if (isFull && !wasFull) {
       const needed = this.neededBytes;
       log.warn('the disk is full: writes are refused until the needed space is free', { free, needed });
-    } else log.warn('the disk has space again: writes are accepted', { free });
-    this.#options.onChange(isFull);
+    } else if (!isFull) log.warn('the disk has space again: writes are accepted', { free });
+    this.#options.onChange();
   }
 
   /** Requires: the disk has space. */
@@ -127,7 +185,10 @@ export class DiskSpace {
 
   /** Deletions free space only once they are in tables, and on a full disk the memtable might never fill up. */
   #flushWhatFrees(): void {
-    this.#freesAwaitFlush = false;
+    const written = this.#written;
+    // Another memtable would need another WAL file.
+    if (written.now === written.flushed || this.#options.isFlushing() || this.#timer === undefined) return;
+    written.flushed = written.now;
     this.#options.flush().catch((error: unknown) => {
       this.#options.log.warn('failed to flush deletions; their disk space is not reclaimed yet', {
         cause: String(error),

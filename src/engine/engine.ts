@@ -87,6 +87,8 @@ export class Engine implements Store {
   readonly retention: WalRetention;
   /** A listener may call `writeMark`. If it throws, the write fails. */
   readonly beforeWrite = new Emitter<[frees: boolean]>();
+  isFull = false;
+  readonly onFullChange = new Emitter<[]>();
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;
@@ -163,18 +165,25 @@ export class Engine implements Store {
     this.#space = new DiskSpace({
       ...env,
       reserveBytes: options.diskReserveBytes,
+      lentPart: options.lentReservePart,
+      isFlushing: () => this.#frozen.length > 0,
       keepSpare: () => wal.keepSpare(),
       flush: () => this.flush(),
-      onChange: (isFull) => {
-        if (!isFull) this.#flusher.retry();
-        else if (this.retention.isOn) this.retention.dropAll();
+      onChange: () => {
+        const wasFull = this.isFull;
+        this.isFull = this.#space.isFull;
+        wal.keepLittle(this.isFull);
+        if (!this.#space.isExhausted) this.#flusher.retry();
+        if (this.isFull && !wasFull && this.retention.isOn) this.retention.dropAll();
         this.#weigh();
+        if (this.isFull !== wasFull) this.onFullChange.emit();
       },
     });
     const onFull = (error: unknown): void => this.#space.noteFull(error);
     wal.onFull.listen(onFull);
     this.#tree = new Tree({
       ...options,
+      roomBytes: () => this.#space.roomBytes,
       disk: env.disk,
       threads: env.threads,
       clock: env.clock,
@@ -481,6 +490,7 @@ export class Engine implements Store {
     this.#turnEndAsked = false;
     this.#wal.endGroup();
     this.#idleSort.watch();
+    this.#space.noteWritten(this.#userBytes);
     if (this.#memtable.arena.end > this.#dropFlushedBytes) this.#flushed.dropNewest();
   }
 
@@ -660,14 +670,15 @@ export class Engine implements Store {
   /** Decides again whether, and how fast, writes are accepted. */
   #weigh(): void {
     // Next to a damaged table part of level 0 has to stay: holding writers back for that would not help.
-    const { stallingBacklog, debtBytes } = this.#tree;
+    // On a full disk, compaction may be waiting for the very deletions that it would hold back.
+    const { stallingBacklog, debtBytes } = this.isFull ? { stallingBacklog: 0, debtBytes: 0 } : this.#tree;
     const { delayMs, stop } = stallOf(this.#frozen.length, stallingBacklog, debtBytes, this.#options.stall);
     const nowUs = this.#env.clock.monotonicUs();
     if (this.#isHeld) this.#stallUs += nowUs - this.#stallStartUs;
     this.#stallStartUs = nowUs;
     this.writeDelayMs = delayMs;
     if (this.#closing !== undefined) this.refusal = CLOSING;
-    else if (this.#space.isFull) this.refusal = DISK_FULL;
+    else if (this.#space.isExhausted) this.refusal = DISK_FULL;
     else if (this.#wal.isLate) this.refusal = LATE;
     else this.refusal = stop ? OVERLOADED : undefined;
   }
@@ -733,10 +744,15 @@ export class Engine implements Store {
       lastSequence: this.lastSequence,
       deadBytes: this.#deadSpace.deadBytes,
       diskNeededBytes: this.diskNeededBytes,
+      diskFillRate: this.#space.trend.bytesPerSecond,
     });
   }
 
-  /** Writes are taken while this much of the disk is free. */
+  get takesOnlyDeletions(): boolean {
+    return this.refusal === DISK_FULL && this.#space.takesDeletions;
+  }
+
+  /** The disk is not full while this much of it is free. */
   get diskNeededBytes(): number {
     return this.#space.neededBytes;
   }

@@ -25,6 +25,8 @@ export type MetricParts = {
   readonly lastSequence: number;
   readonly deadBytes: number;
   readonly diskNeededBytes: number;
+  /** In bytes a second. */
+  readonly diskFillRate: number;
 };
 
 export function engineMetrics(parts: MetricParts): Readonly<Record<string, number>> {
@@ -51,6 +53,7 @@ export function engineMetrics(parts: MetricParts): Readonly<Record<string, numbe
     memtable_unsorted_keys: memtable.pendingCount,
     user_bytes: userBytes,
     disk_needed_bytes: parts.diskNeededBytes,
+    disk_fill_rate: Math.round(parts.diskFillRate),
     wal_bytes: wal.liveBytes,
     wal_written_bytes: wal.writtenBytes,
     wal_groups: wal.groupCount,

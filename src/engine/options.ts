@@ -37,6 +37,8 @@ export type EngineOptions = {
   readonly maxOpenFiles: number;
   /** Free space on the disk below which writes are refused; it is reserved for flush and compaction. */
   readonly diskReserveBytes: number;
+  /** The part of that reserve that any write may use, if the caller itself takes no more data once the disk is full. */
+  readonly lentReservePart: number;
   /** A memtable with more than this is written out on close, so that the next open has little to replay. */
   readonly closeFlushBytes: number;
 };
@@ -64,6 +66,7 @@ export function engineOptions(given: Partial<EngineOptions> = {}): EngineOptions
     pacedBytesPerSecond: 64 << 20,
     ...defaultTableCacheOptions,
     diskReserveBytes: RESERVED_MEMTABLES * memtableBytes,
+    lentReservePart: 0,
     closeFlushBytes: memtableBytes / 8,
     ...given,
   };

@@ -143,6 +143,10 @@ export interface Store {
   /** Milliseconds that a writer should wait before its next write; 0 when compaction keeps up. */
   readonly writeDelayMs: number;
   readonly refusal: Refusal | undefined;
+  /** Whether the disk has no room for more data. Writes may still be accepted, so that data can be deleted (disk-space.ts). */
+  readonly isFull: boolean;
+  /** Whether writes that `frees` space are accepted, although `refusal` is `disk-full`. */
+  readonly takesOnlyDeletions: boolean;
 
   /** Looks up key[0, keyLength). On FOUND fills `found`. For `headerOnly`, see `CursorOptions.headersOnly`. */
   get(key: Uint8Array, keyLength: number, found: Found, headerOnly?: boolean): Lookup;

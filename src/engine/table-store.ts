@@ -31,6 +31,8 @@ export class TableStore implements Store {
   readonly writeCount = 0;
   readonly writeDelayMs = 0;
   readonly refusal = READ_ONLY;
+  readonly isFull = false;
+  readonly takesOnlyDeletions = false;
   readonly #cache: TableCache;
   readonly #reader: VersionReader;
   readonly #timers: Timers;

@@ -133,6 +133,7 @@ export class NodeCluster {
         epoch: keeper.epoch,
         version: server.version,
         digest: OWN_DIGEST,
+        isFull: engine.isFull,
         isHolding: server.keyspace.features.isHeld,
         keepsRedisRule: aclDefaultIn(engine) === 'allkeys',
         ...(description.provider?.() ?? { isRecovering: boot.mayHaveLostWrites, ports: ports(() => true) }),

@@ -21,6 +21,7 @@ import { expiryModule } from '../wiring/expiry/module.ts';
 import { feedsModule } from '../wiring/feeds.ts';
 import { followingModule } from '../wiring/following.ts';
 import { foundingModule } from '../wiring/founding.ts';
+import { fullDisksModule } from '../wiring/full-disks.ts';
 import { handoffModule } from '../wiring/handoff.ts';
 import { healingModule } from '../wiring/healing/module.ts';
 import { historyModule } from '../features/history/module.ts';
@@ -69,6 +70,7 @@ export const MODULES: readonly Module[] = [
   largeStoreModule,
   searchModule,
   feedsModule,
+  fullDisksModule,
   replicaModule,
   rollbackModule,
   coordinatorModule,

@@ -140,6 +140,8 @@ function engineSettings(config: Config, machine: Machine): Partial<EngineOptions
     ...engineMemory(planMemory(config, machine.memoryLimitBytes)),
     // Compactions do not shrink with the memory budget, so neither does the space that is reserved for them.
     diskReserveBytes: RESERVED_MEMTABLES * (config.get('memtable-size') || MAX_MEMTABLE_BYTES),
+    // The other half has room for the flush of a full memtable.
+    lentReservePart: 1 / 2,
     maxOpenFiles: Math.max(1, Math.min(spareFiles, MAX_OPEN_TABLES)),
     format: {
       ...defaultTableFormat,

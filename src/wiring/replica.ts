@@ -14,6 +14,7 @@ import { UPLOAD } from '../repl/replica/upload-message.ts';
 import { Uploads } from '../repl/replica/uploads.ts';
 import { hook } from '../util/hooks.ts';
 import { feedsModule } from './feeds.ts';
+import { fullDisksModule } from './full-disks.ts';
 
 /**
  * How long after a lock's deadline a replica that keeps an upload still waits for a reachable node to commit. No client
@@ -26,7 +27,7 @@ export const COORDINATOR = hook<Coordinator>('coordinator', 'cluster');
 
 export const replicaModule = defineClusterModule({
   name: 'replica',
-  needs: { feeds: feedsModule },
+  needs: { feeds: feedsModule, fullDisks: fullDisksModule },
   methods: [UPLOAD],
   create({ env, config, engine, state, identity, server, hooks, peers, keeper, boot, promisedBefore }, needs) {
     const { keyspace } = server;
@@ -66,6 +67,7 @@ export const replicaModule = defineClusterModule({
       awaitsRollCall: true,
       feed: needs.feeds.feed,
       copies,
+      isClosed: (slot) => needs.fullDisks.full.closing(slot).length > 0,
     });
     const trees = new HashTrees(state);
     state.listen(trees);
@@ -87,7 +89,7 @@ export const replicaModule = defineClusterModule({
       stop: () => uploads.close(),
       async close() {
         await replica.close();
-        if (!keeper.isShared || engine.refusal !== undefined) return;
+        if (!keeper.isShared || engine.isFull || engine.refusal !== undefined) return;
         // If this fails, the next start rebuilds the trees.
         await trees.save(engine, engine, identity.hlc.next()).catch(() => undefined);
       },

@@ -257,6 +257,13 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     lane: 'alone',
     runs: [],
   }),
+  'full-disks': program({
+    about: 'three real nodes on small file systems are filled and emptied three times',
+    path: 'test/full-disks/main',
+    lane: 'alone',
+    runs: ['', '--shards 2 --archive --memtable 32 --disk 130', '--no-blobs --disk 900 --rounds 1'],
+    needs: ['network namespaces'],
+  }),
   power: program({
     about: 'power cuts of a node on ext4, in an emulated machine',
     path: 'test/power/main',

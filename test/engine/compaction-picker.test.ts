@@ -381,3 +381,21 @@ void test('tables of references hold writers back a third as much as others', ()
   };
   assert.deepEqual([backlogOf({}), backlogOf({ blobBytes: 20_000 })], [12, 4]);
 });
+
+test('with little disk space, level 0 goes down in steps that fit', () => {
+  const level1 = [0, 10, 20, 30].map((from) => ({ level: 1, table: tableAt(from, from + 10, { bytes: 700 }) }));
+  const level0 = [0, 1, 2].map(() => ({ level: 0, table: tableAt(0, 40) }));
+  const version = Version.EMPTY.with({ added: [...level1, ...level0], removed: [] });
+  const pick = (roomBytes: number): unknown[] => {
+    const input = inputOf(version, { roomBytes });
+    const choice = pickCompaction(input) ?? assert.fail('level 0 is due');
+    checkChoice(input, choice);
+    return [choice.inputLevel, choice.runs.flat().length];
+  };
+  assert.deepEqual([5_800, 4_800, 3_800, 3_700].map(pick), [
+    [0, 7],
+    [0, 6],
+    [0, 5],
+    [1, 1],
+  ]);
+});

@@ -39,6 +39,7 @@ export class MemoryStore implements Store {
   durableSequence = 0;
   writeDelayMs = 0;
   refusal: Refusal | undefined = undefined;
+  readonly takesOnlyDeletions = false;
   /** Reads that said MISS. */
   misses = 0;
   /** Cursors that are open. */
@@ -79,6 +80,10 @@ export class MemoryStore implements Store {
   expect(): void {}
 
   touchExpected(): void {}
+
+  get isFull(): boolean {
+    return this.refusal?.code === 'disk-full';
+  }
 
   newBatch(): MemoryBatch {
     return new MemoryBatch();

@@ -494,3 +494,19 @@ void test('the worst stall of all nodes has a line, and is no finding', () => {
   );
   assert.deepEqual(found(cluster([job, script])), found(cluster([node('a:1'), node('b:1')])));
 });
+
+test('it says when a disk will be full at the present rate', () => {
+  const at = (freeBytes: number, rate: number): ReturnType<typeof found> =>
+    found(
+      cluster([
+        node('a:1', {
+          disk_free_bytes: String(freeBytes),
+          disk_needed_bytes: String(GIB / 4),
+          disk_fill_rate: String(rate),
+        }),
+      ]),
+    );
+  assert.match(at(GIB / 2, 2 ** 23).problems.join(), /nearly full.*will be full in 32 seconds at the present 8\.0 MiB/);
+  assert.match(at(15.25 * GIB, 2 ** 23).notices.join(), /the disk of a:1 will be full in 32 minutes/);
+  assert.deepEqual(at(100 * GIB, 1_000), { problems: [], notices: [] });
+});

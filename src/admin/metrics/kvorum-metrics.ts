@@ -139,6 +139,7 @@ const FIELDS: Readonly<Record<string, Described>> = {
     help: 'time of the last successful cluster backup that this node knows of; 0: none',
   },
   disk_free_bytes: { type: 'gauge', help: 'free space on the data disk' },
+  disk_fill_rate: { type: 'gauge', help: 'bytes a second by which the free space has shrunk in the last minute' },
   disk_needed_bytes: { type: 'gauge', help: 'free space below which writes are refused' },
   block_cache_hits: {
     name: 'block_cache_hits_total',

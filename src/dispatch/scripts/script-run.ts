@@ -22,6 +22,7 @@ import type { Args } from '../../commands/args.ts';
 import { type AnyCommand, Client, type DataServer, type ClientContext } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
 import type { UseCounter } from '../eviction-control.ts';
+import type { DiskRoom } from '../disk-room.ts';
 import { OOM } from '../oom.ts';
 import { checkReply } from '../handler-faults.ts';
 import { type LibraryFunction, type LuaHost, Resting, type Script } from './lua-host.ts';
@@ -60,6 +61,7 @@ interface ScriptServer extends DataServer, AccessServer, TableServer {
   readonly env: Env;
   readonly busy: BusyScript;
   readonly eviction: { readonly isFull: boolean };
+  readonly diskRoom: DiskRoom;
   readonly keyUses: UseCounter;
   readonly monitors: MonitorFeed;
   readonly collector: Collector;
@@ -246,6 +248,11 @@ class CallingScript implements ScriptWorld {
     if (denied !== undefined) return denied;
     // As in Redis, a script that has begun to write may finish.
     if (this.lacksRoom && !this.hasWritten && command.flags.includes('denyoom')) return new ErrorReply(OOM);
+    const full =
+      known.isWriting && !this.hasWritten
+        ? this.context.server.diskRoom.refusal(this.client, command, args)
+        : undefined;
+    if (full !== undefined) return full;
     return known.mayWait && wouldWait(command, args)
       ? new ErrorReply(`ERR ${args.text(0)} command is not allowed with BLOCK option from scripts`)
       : undefined;

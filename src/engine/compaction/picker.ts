@@ -58,6 +58,8 @@ export interface PickerInput {
   readonly excluded: ReadonlySet<number>;
   /** Tables that are to be compacted to reclaim dead bytes. */
   readonly marked?: ReadonlySet<number>;
+  /** The disk space that a compaction may take. By default there is no limit. */
+  readonly roomBytes?: number;
   readonly nowMs: number;
   /** Smallest live snapshot. Undefined if there is none. */
   readonly oldestSnapshot: number | undefined;
@@ -141,6 +143,30 @@ export function debtBytes(version: Version, options: PickerOptions): number {
 
 /** The most urgent compaction. Returns undefined if there is nothing to do. */
 export function pickCompaction(input: PickerInput): Choice | undefined {
+  const choice = pickUrgent(input);
+  return choice?.inputLevel === 0 && choice.outputLevel === 1 ? fitted(input, choice) : choice;
+}
+
+/**
+ * A merge of levels 0 and 1 can be larger than the reserve of a full disk, and deletions would then never reach the data.
+ * So it is made in smaller steps: only the oldest tables go down, and level 1 is emptied table by table until one fits.
+ */
+function fitted(input: PickerInput, choice: Choice): Choice {
+  const { roomBytes = Infinity } = input;
+  const fits = ({ move, runs }: Choice): boolean => move || totalBytes(runs.flat()) <= roomBytes;
+  if (fits(choice)) return choice;
+  const chosen = new Set(choice.runs.flat());
+  const tables = input.version.level0.filter((table) => chosen.has(table));
+  for (let from = 1; from < tables.length; from++) {
+    const smaller = choiceOf(input, choice.reason, 0, 1, tables.slice(from));
+    if (smaller !== undefined && fits(smaller)) return smaller;
+  }
+  const lower = pickRoundRobin(input, 1);
+  // If nothing fits, the merge may still succeed, because it drops dead records.
+  return lower !== undefined && fits(lower) ? lower : choice;
+}
+
+function pickUrgent(input: PickerInput): Choice | undefined {
   const { version, options } = input;
   const due: { level: number; score: number }[] = [];
   for (let level = 0; level < LEVELS - 1; level++) {

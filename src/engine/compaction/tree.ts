@@ -89,6 +89,8 @@ export type TreeOptions = PacingLimits & {
   readonly pinned: () => readonly number[];
   /** The set of tables has changed, or what works on it. */
   readonly onChange: () => void;
+  /** The disk space that a compaction may take. */
+  readonly roomBytes: () => number;
   readonly onFull: (error: unknown) => void;
   /** The manifest cannot be changed any more. */
   readonly onFatal: (error: EngineError) => void;
@@ -346,6 +348,7 @@ export class Tree {
       cursors: this.#cursors,
       excluded: new Set([...this.reserved, ...this.#damaged]),
       marked: this.#marked,
+      roomBytes: this.#options.roomBytes(),
       nowMs: this.#options.clock.wallMs(),
       oldestSnapshot: pinned[0],
     };

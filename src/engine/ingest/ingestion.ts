@@ -115,7 +115,7 @@ export class Ingestion {
    */
   async prepare(run: SortedRun): Promise<PreparedRun | undefined> {
     const { store, tree, formats, minIngestBytes } = this.#options;
-    if (run.byteLength < minIngestBytes || store.refusal !== undefined) return undefined;
+    if (run.byteLength < minIngestBytes || store.isFull || store.refusal !== undefined) return undefined;
     if (!tree.isLastLevelFree(run.bounds) || !formats.request()) return undefined;
     try {
       const prepared = await this.#attempt(run);

@@ -29,6 +29,7 @@ import { Emitter } from '../../util/emitter.ts';
 /** Zeros written ahead of the groups, at most; for small memtables less. */
 const EXTENSION_BYTES = 1 << 20;
 const MIN_EXTENSION_BYTES = 1 << 12;
+const FULL_EXTENSION_BYTES = 1 << 16;
 
 const PAGE_BYTES = 4096;
 
@@ -98,6 +99,7 @@ export class Wal {
   /** Called whenever `isLate` has changed. */
   readonly onLate = new Emitter();
   /** A group was written with the last of the space. */
+  #keepsLittle = false;
   readonly onFull = new Emitter<[error: DiskError]>();
   /** Set once the disk has failed for good. */
   failure: EngineError | undefined = undefined;
@@ -204,9 +206,10 @@ export class Wal {
 
   /** Makes sure that the file is allocated up to `end`. Throws a `DiskError`; then nothing has changed. */
   secure(walFile: WalFile, end: number): void {
+    const zeros = this.#extension;
     while (walFile.secured < end) {
-      walFile.file.writeSync(this.#zeros, walFile.secured);
-      walFile.secured += this.#zeros.length;
+      walFile.file.writeSync(zeros, walFile.secured);
+      walFile.secured += zeros.length;
     }
   }
 
@@ -220,7 +223,7 @@ export class Wal {
     const { fileBytes, log } = this.#options;
     const file = walFile.file;
     try {
-      if (this.#isIdle(walFile)) {
+      if (this.#keepsLittle || this.#isIdle(walFile)) {
         this.#keepShortest(file);
         return;
       }
@@ -234,6 +237,15 @@ export class Wal {
       // The file remains, without live records; the next open finds and reuses it.
       log.warn('failed to recycle or remove an obsolete WAL file', { path: file.path, cause: String(error) });
     }
+  }
+
+  /** On a full disk, flushes need the space that is otherwise kept for later groups. */
+  keepLittle(isOn: boolean): void {
+    this.#keepsLittle = isOn;
+  }
+
+  get #extension(): Uint8Array {
+    return this.#keepsLittle ? this.#zeros.subarray(0, FULL_EXTENSION_BYTES) : this.#zeros;
   }
 
   /** Keeps one free file. Cutting a long one would hold up the event loop, and removing it does not. */
@@ -251,7 +263,8 @@ export class Wal {
 
   /** Requires: the file has no live records. */
   #shorten(file: DiskFile): void {
-    if (file.size() > this.#zeros.length) file.truncate(this.#zeros.length);
+    const { length } = this.#extension;
+    if (file.size() > length) file.truncate(length);
   }
 
   /** Closes the open group and passes it on. Called at the end of a tick. */

@@ -13,7 +13,8 @@ import type { EventualTimes } from './eventual-times.ts';
 import { decodeJournal } from './journal-state.ts';
 import type { ReplicaJournals } from './replica-journals.ts';
 import type { Acceptor, AcceptVerdict } from '../register/acceptor.ts';
-import { isJournalRow, isMarkRow, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { isInSystem, isJournalRow, isMarkRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
+import { rowType } from '../../keyspace/rows/head.ts';
 import type { AcceptRequest, ReplicaAnswer } from '../register/replica-message.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
 import { compareVersions, equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
@@ -25,6 +26,9 @@ import type { RowCopies } from './row-copies.ts';
 import { decodeRowState, type RowState } from '../../keyspace/state/row-state.ts';
 
 type Answered = (answer: ReplicaAnswer<Uint8Array>) => void;
+
+/** The locked state of a small value is no larger, nor is the delta of a pop. */
+const SMALL_STATE_BYTES = 4_096;
 
 const ACCEPTED = { kind: 'accepted' } as const;
 const NEED = { kind: 'need' } as const;
@@ -42,6 +46,8 @@ export interface AcceptRequestsOptions {
   readonly deferred: DeferredRequests;
   /** Counters since the process started. */
   readonly counts: { refused: number; accepts: number; conflicts: number };
+  /** Whether too many replicas of the slot are full for it to take more data (cluster/full-members.ts). */
+  readonly isClosed: (slot: number) => boolean;
   /** Whether this node may vote on the slot for a request that was made in the topology epoch `epoch`. */
   votesOn(slot: number, epoch: number): boolean;
   /**
@@ -59,13 +65,30 @@ export class AcceptRequests {
     this.options = options;
   }
 
+  /** Whether a write of the row is likely to be accepted. In a closed slot, clients can only delete. */
+  mayTake(row: RowName): boolean {
+    const { store, isClosed } = this.options;
+    return store.refusal === undefined || (store.takesOnlyDeletions && isClosed(slotOfRow(row)));
+  }
+
+  /**
+   * Whether the write is worth the last of a full disk. A deletion may need a lock or a record in the system database,
+   * but the repair of the keys that this replica lacks would use that space up.
+   */
+  private servesDeleting({ row, value }: AcceptRequest<Uint8Array>): boolean {
+    if (value === undefined || isMarkRow(row)) return true;
+    if (isInSystem(row)) return this.mayTake(row);
+    const isSmallChange = value.length <= SMALL_STATE_BYTES && this.options.rows.counted;
+    return decodeRowState(value).type === rowType.DELETED || (isSmallChange && this.mayTake(row));
+  }
+
   /**
    * Serves an ACCEPT, or defers it if it has to wait. A caller that passes `group` wants only an immediate answer (see
    * `Replica.answerNow`), so a request that has to wait is then neither answered nor deferred.
    */
   take(request: AcceptRequest<Uint8Array>, epoch: number, answer: Answered, group?: DurableGroup): void {
     const { store, rows, copies, deferred, counts, acceptor, marks } = this.options;
-    if (store.refusal !== undefined) {
+    if (store.refusal !== undefined && !(store.takesOnlyDeletions && this.servesDeleting(request))) {
       counts.refused++;
       answer(REFUSED);
       return;

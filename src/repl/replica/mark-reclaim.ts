@@ -87,10 +87,10 @@ export class MarkReclaim {
     if (candidates.length === 0) return;
     try {
       const cells = await this.systemCells(candidates);
-      if (this.life.isOver || store.refusal !== undefined) return;
+      if (this.life.isOver) return;
       const batch = store.newBatch();
       for (const run of stretchesOf(candidates.filter((slot) => this.isDead(slot)))) this.empty(batch, run, cells);
-      if (batch.count > 0) store.write(batch);
+      if (batch.count > 0) store.write(batch, true);
     } catch (error) {
       if (!isStorageError(error)) throw error;
     }

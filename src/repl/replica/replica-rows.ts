@@ -104,7 +104,7 @@ export class ReplicaRows {
   /** Whether the row that was looked up last has a head record that no flush marker has deleted. */
   private exists = false;
   /** Whether the row that was looked up last is included in the key counts: it exists and is not a tombstone. */
-  private counted = false;
+  counted = false;
   /** Whether the row that was looked up last is older than its slot's flush marker, and so reads as deleted. */
   private flushed = false;
 
@@ -481,7 +481,8 @@ export class ReplicaRows {
     writer.end();
     if (along !== undefined) batch.put(along.key, along.value);
     this.remembered.noteOtherWrites();
-    const sequence = writer.write();
+    // Whoever has admitted the write has decided whether it may use the last of a full disk.
+    const sequence = writer.write(true);
     if (this.flushed) this.noteFlushed(version);
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);
     if ((before.flags & headFlag.CELLS) !== 0) {
@@ -515,7 +516,8 @@ export class ReplicaRows {
     const { writer, before } = this;
     const { type, value, cells } = state;
     if (!hasElements(type)) {
-      writer.putString(value);
+      if (this.store.isFull && this.isOnlyLocking(state)) writer.keepValue();
+      else writer.putString(value);
       return undefined;
     }
     const { count, meta, end } = readCollectionHead(value);
@@ -546,6 +548,17 @@ export class ReplicaRows {
     }
     writer.putInHead(headOfCells(value.subarray(0, end), cells.size));
     return applied;
+  }
+
+  /**
+   * Whether the state only locks or unlocks a long string. A full disk keeps its value record, or a DEL of several keys
+   * would need as much space as it frees.
+   */
+  private isOnlyLocking({ modified, lock, value }: RowState): boolean {
+    const { before } = this;
+    const isSame = modified.stamp === before.modifiedStamp && modified.actor === before.modifiedActor;
+    const isApart = this.exists && (before.flags & headFlag.APART) !== 0 && before.apartLength === value.length;
+    return isSame && isApart && (lock !== undefined || before.lock !== undefined);
   }
 
   private get slot(): number {

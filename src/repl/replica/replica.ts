@@ -113,6 +113,8 @@ export interface ReplicaOptions {
    * directory was not rolled back. The caller must run a `RollCall` to ask them.
    */
   readonly awaitsRollCall?: boolean;
+  /** Whether too many replicas of the slot are full for it to take more data. By default none are. */
+  isClosed?(slot: number): boolean;
   readonly limits?: Partial<RoomLimits>;
 }
 
@@ -244,6 +246,7 @@ export class Replica {
       deferred: this.deferred,
       counts: this.counts,
       votesOn: (slot, epoch) => this.votesOn(slot, epoch),
+      isClosed: (slot) => options.isClosed?.(slot) === true,
       isOwn: ({ actor }) => memberWithActor(view.topology, actor) === view.self,
       give: (sequence, reply, answer, group) => this.give(sequence, reply, answer, group),
     });

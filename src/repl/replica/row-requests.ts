@@ -71,7 +71,7 @@ export class RowRequests {
   }
 
   private prepare(request: PrepareRequest, epoch: number, answer: Answered, group?: DurableGroup): void {
-    const { store, rows, acceptor, journals, copies, deferred, counts, give } = this.options;
+    const { rows, acceptor, journals, copies, deferred, counts, give } = this.options;
     const same = equalVersions(rows.held, request.have);
     // This node's proposer reads the elements of a large collection from the store, so they need not be packed.
     if (!same && !rows.readToSend(this.options.isOwn(request.ballot) ? 0 : (copies?.resendLimit ?? Infinity))) {
@@ -81,7 +81,7 @@ export class RowRequests {
     // Refuse the PREPARE if this replica could not accept the write. If it refused only the ACCEPT, the proposer might
     // not know whether the write took effect.
     const abstains = isJournalRow(request.row) && journals.abstaining.has(slotOfRow(request.row));
-    if (store.refusal !== undefined || abstains) {
+    if (!this.accepts.mayTake(request.row) || abstains) {
       counts.refused++;
       answer(REFUSED);
       return;

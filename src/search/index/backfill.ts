@@ -73,7 +73,7 @@ export class Backfill {
   private async round(): Promise<number | undefined> {
     const { indexes } = this;
     const { clock } = this.options.env;
-    if (indexes.store.refusal !== undefined) return retryMs.OUTAGE;
+    if (indexes.store.isFull || indexes.store.refusal !== undefined) return retryMs.OUTAGE;
     const isCaughtUp = indexes.catchUp();
     let isSound = true;
     for (const index of indexes.stored) {

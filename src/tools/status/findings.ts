@@ -40,6 +40,9 @@ import { ofUntagged } from './untagged.ts';
 const FREE_SHARE = 0.25;
 const LEAST_FREE_BYTES = 2 ** 30;
 
+/** A disk that fills within this time is worth a warning. */
+const SOON_FULL_SECONDS = 6 * 3_600;
+
 /** Share of the machine's memory from which the operating system may end the process. */
 const FULL_MEMORY = 0.9;
 
@@ -271,7 +274,7 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>, hasReplicas:
   const freeBytes = info.get('disk_free_bytes');
   const free = freeBytes === undefined ? '' : `, ${bytesText(Number(freeBytes))} are free`;
   const dataBytes = numberIn(info, 'tables_bytes') + numberIn(info, 'wal_bytes');
-  const makeSpace = `free space on the file system of its dir, where its own data takes ${bytesText(dataBytes)}, or add nodes`;
+  const makeSpace = `free space on the file system of its dir, where its own data takes ${bytesText(dataBytes)}, delete keys, or add nodes`;
   if (refused === 'disk-full') {
     const needed = info.get('disk_needed_bytes');
     const goesOn =
@@ -279,6 +282,7 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>, hasReplicas:
     return [problem(`${address} refuses writes: its disk is full${free}`, `${makeSpace}; ${goesOn}`)];
   }
   const found: Finding[] = [];
+  const fullIn = whenFull(info);
   if (refused !== 'no') {
     found.push(problem(`${address} refuses writes (${refused})`, 'its disk cannot keep up; see its log'));
   } else if (numberIn(info, 'write_delay_ms') > 0) {
@@ -287,8 +291,10 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>, hasReplicas:
     );
   }
   if (freeBytes !== undefined && Number(freeBytes) < Math.max(LEAST_FREE_BYTES, dataBytes * FREE_SHARE)) {
-    found.push(problem(`the disk of ${address} is nearly full${free}`, makeSpace));
-  }
+    found.push(
+      problem(`the disk of ${address} is nearly full${free}${fullIn === undefined ? '' : `; it ${fullIn}`}`, makeSpace),
+    );
+  } else if (fullIn !== undefined) found.push(notice(`the disk of ${address} ${fullIn}${free}`, makeSpace));
   const damaged = numberIn(info, 'tables_damaged');
   if (damaged > 0) {
     found.push(
@@ -301,6 +307,16 @@ function ofDisk(address: string, info: ReadonlyMap<string, string>, hasReplicas:
     );
   }
   return found;
+}
+
+/** Returns undefined unless the disk will soon be full. */
+function whenFull(info: ReadonlyMap<string, string>): string | undefined {
+  const rate = numberIn(info, 'disk_fill_rate');
+  const seconds = Math.ceil((numberIn(info, 'disk_free_bytes') - numberIn(info, 'disk_needed_bytes')) / rate);
+  if (!(seconds > 0 && seconds < SOON_FULL_SECONDS)) return undefined;
+  const [count, unit] =
+    seconds < 120 ? [seconds, 'second'] : seconds < 7_200 ? [seconds / 60, 'minute'] : [seconds / 3_600, 'hour'];
+  return `will be full in ${counted(Math.round(count), unit)} at the present ${bytesText(rate)} a second`;
 }
 
 function ofMaxmemory(address: string, info: ReadonlyMap<string, string>): Finding[] {

@@ -1,6 +1,7 @@
 /** Checks and clears a node's local data before it forms a cluster with other nodes. */
 
 import type { Engine } from '../../engine/engine.ts';
+import { EngineError } from '../../engine/engine-error.ts';
 import type { Env } from '../../env/env.ts';
 import { MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
@@ -59,7 +60,9 @@ export class OwnRows {
   /** Deletes all tombstones and flush markers, and undoes any SWAPDB. */
   async clear(): Promise<void> {
     const { engine, state } = this;
-    // A flush would delay the join of a new node by the start of a thread. A node that refuses writes must fail here, and not join.
+    // A node that refuses writes must fail here, and not join.
+    if (engine.isFull) throw new EngineError('refused', 'the disk is full');
+    // A flush would delay the join of a new node by the start of a thread.
     if (engine.lastSequence === 0 && engine.refusal === undefined) return;
     const batch = engine.newBatch();
     batch.deleteRange(Uint8Array.of(0, 0), localKey(''));
