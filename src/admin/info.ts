@@ -26,6 +26,7 @@ import {
   serverFields,
   statFields,
 } from './info-sections.ts';
+import type { Health } from '../dispatch/node-services.ts';
 import { type Reply, VerbatimReply } from '../commands/reply.ts';
 import { plainRow } from './server-row.ts';
 import type { Server } from '../dispatch/server-state.ts';
@@ -145,8 +146,21 @@ export function infoOf(server: Server, args: Args, client?: Client): string {
   return texts.join('\r\n');
 }
 
-function info(_view: View, args: Args, { client, server }: ServerContext): Reply {
+/** The section `health` makes a write, so it is shown only if it is named, and not to a script or a guest. */
+function testsHealth(args: Args, { client, server }: ServerContext): boolean {
+  return client.caller === undefined && !isGuest(server.config, client) && asksFor(args, 'health');
+}
+
+async function withHealth(text: string, health: Health): Promise<Reply> {
+  const section = infoText('Health', [['write_test', await health.test()]]);
+  return new VerbatimReply('txt', text === '' ? section : `${text}\r\n${section}`);
+}
+
+function info(_view: View, args: Args, context: ServerContext): Reply | Promise<Reply> {
+  const { client, server } = context;
   const text = infoOf(server, args, client);
+  if (args.count > 1 && server.health !== undefined && testsHealth(args, context))
+    return withHealth(text, server.health);
   // A Sentinel sends a bulk string in RESP3 too.
   if (modeFor(server, client) === 'sentinel') return text;
   if (args.count > 1) return new VerbatimReply('txt', text);

@@ -77,6 +77,17 @@ export interface FullReplicas {
   closing(slot: number | undefined, isWeak: boolean): readonly string[];
 }
 
+export interface Health {
+  /** Writes and reads a row. Resolves to `ok`, to `skipped`, or to what has failed. */
+  test(): Promise<string>;
+  /**
+   * Adds to a NOQUORUM or UNCERTAIN what is wrong with the members. Only the client's node may do so, and last of all,
+   * since nodes compare these errors by their whole texts.
+   */
+  explained(error: ErrorReply): ErrorReply;
+}
+
+export const HEALTH = hook<Health>('health', 'node');
 export const FULL_REPLICAS = hook<FullReplicas>('full replicas', 'cluster');
 export const SENTINEL_ELECTION = hook<SentinelElection>('sentinel election', 'cluster');
 export const INDEX_CATALOG = hook<IndexCatalog>('index catalog', 'node');
@@ -104,6 +115,7 @@ function useAll(hooks: Hooks) {
     peers: hooks.use(CLUSTER_PEERS),
     rows: hooks.use(SHARED_ROWS),
     fullReplicas: hooks.use(FULL_REPLICAS),
+    health: hooks.use(HEALTH),
     repair: hooks.use(REPAIR_CONTROL),
     restore: hooks.use(NODE_RESTORE),
     syncedCopies: hooks.use(SYNCED_COPIES),
@@ -137,6 +149,10 @@ export class NodeServices {
 
   get fullReplicas(): FullReplicas | undefined {
     return this.hooked.fullReplicas.provider;
+  }
+
+  get health(): Health | undefined {
+    return this.hooked.health.provider;
   }
 
   get keyUses(): UseCounter {

@@ -38,7 +38,8 @@ export function newFront(
       isLoad: (client, args) => dispatcher.isLoad(client, args),
       refuse: (client, args) => dispatcher.refuse(client, args),
       sequenceToAwait: () => dispatcher.sequenceToAwait(),
-      shownError: (client, error) => (isEmulatedFor(client, server.config) ? emulatedError(error) : error),
+      shownError: (client, error) =>
+        isEmulatedFor(client, server.config) ? emulatedError(error) : (server.health?.explained(error) ?? error),
       leaving: (client) => silence(server, client),
       closed: (client) => dismiss(server, client),
     },

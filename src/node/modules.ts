@@ -24,6 +24,7 @@ import { foundingModule } from '../wiring/founding.ts';
 import { fullDisksModule } from '../wiring/full-disks.ts';
 import { handoffModule } from '../wiring/handoff.ts';
 import { healingModule } from '../wiring/healing/module.ts';
+import { healthModule } from '../features/health/module.ts';
 import { historyModule } from '../features/history/module.ts';
 import { searchModule } from '../search/module.ts';
 import { largeStoreModule } from '../wiring/large-store.ts';
@@ -121,4 +122,5 @@ export const MODULES: readonly Module[] = [
   consoleModule,
   memoryModule,
   healingModule,
+  healthModule,
 ];

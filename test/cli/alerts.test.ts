@@ -19,7 +19,7 @@ interface Case {
   /** Name of a metric and its values, one a minute: `start+step x times`. */
   readonly series: Readonly<Record<string, string>>;
   readonly at: string;
-  /** Of the alerts on disks and backups. */
+  /** Of those in `WATCHED`. */
   readonly firing: readonly string[];
 }
 
@@ -30,6 +30,7 @@ const WATCHED = [
   'KvorumArchiveBehind',
   'KvorumArchiveGap',
   'KvorumArchiveLostFiles',
+  'KvorumFollowerGone',
 ];
 
 function disk(free: string, dataBytes: number): Record<string, string> {
@@ -43,6 +44,12 @@ const CASES: readonly Case[] = [
     series: disk(`${8 * GIB}-${0.04 * GIB}x120`, GIB),
     at: '90m',
     firing: ['KvorumDiskFullSoon'],
+  },
+  {
+    name: 'a follower that has gone',
+    series: { kvorum_followers_gone: '0x5 1x20' },
+    at: '15m',
+    firing: ['KvorumFollowerGone'],
   },
   { name: 'less than 1 GiB', series: disk(`${GIB / 2}x120`, GIB), at: '90m', firing: ['KvorumDiskLow'] },
   {

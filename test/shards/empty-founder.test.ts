@@ -62,6 +62,10 @@ for (const shards of [1, 2]) {
       await cluster.settle(shards + 2);
       assert.equal(await ask(founder, 'INCR', 'balance'), '101');
       await until('the follower follows', async () => (await ask(follower, 'GET', 'balance')) === '101');
+      await follower.kill();
+      const isReported = async (): Promise<boolean> =>
+        (await kvorum('status', cluster.node(1).address)).stdout.includes(`the follower ${follower.address} has gone`);
+      await until('the follower is missed', isReported, 30_000);
     },
   );
 }

@@ -510,3 +510,15 @@ test('it says when a disk will be full at the present rate', () => {
   assert.match(at(15.25 * GIB, 2 ** 23).notices.join(), /the disk of a:1 will be full in 32 minutes/);
   assert.deepEqual(at(100 * GIB, 1_000), { problems: [], notices: [] });
 });
+
+test('it reports the nodes that cannot write, and a follower that has gone', () => {
+  const failed = { writeFailure: 'NOQUORUM too few' };
+  assert.deepEqual(found(cluster([node('a:1', {}, failed), node('b:1'), node('c:1', {}, failed)])).problems, [
+    'a test write and read has failed at a:1, c:1: NOQUORUM too few',
+  ]);
+  const back = { follower0: 'ip=y,port=2,state=online,lag_ms=5', followers_gone: '' };
+  assert.deepEqual(
+    found(cluster([node('a:1', { followers_gone: 'x:2,y:2' }), node('b:1', back), node('c:1')])).problems,
+    ['the follower x:2 has gone, or its link is down'],
+  );
+});

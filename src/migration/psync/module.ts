@@ -1,6 +1,6 @@
 /** Lets Redis and Valkey follow this server (docs/design/followers.md). */
 
-import type { Metric } from '../../admin/metrics/exposition.ts';
+import { type Metric, single } from '../../admin/metrics/exposition.ts';
 import { formatHostPort } from '../../config/cluster-options.ts';
 import type { FollowerFacts } from '../../dispatch/follower-control.ts';
 import { FOLLOWER_CONTROL } from '../../dispatch/node-services.ts';
@@ -33,7 +33,11 @@ export const followersModule = defineModule({
     hooks.provide(FOLLOWER_CONTROL, followers);
     return {
       drain: () => followers.endAll('this node stops'),
-      metrics: () => metricsOf(followers.list()),
+      info: () => [['followers_gone', records.gone().join()]],
+      metrics: () => [
+        single('kvorum_followers_gone', 'gauge', records.gone().length, 'The followers that are connected to no node.'),
+        ...metricsOf(followers.list()),
+      ],
     };
   },
 });

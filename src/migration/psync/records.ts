@@ -22,6 +22,9 @@ const CHECK_MS = 1_000;
 /** A node renews the records of its followers much more often than this, unless it has failed. */
 const RENEWAL_SLACK_MS = 120_000;
 
+/** A record that has not been renewed for this long is reported, though it is kept for longer. */
+const UNRENEWED_MS = 15_000;
+
 /** A follower that has applied `offset` bytes can go on from `place`. */
 export interface Checkpoint {
   readonly offset: number;
@@ -67,6 +70,18 @@ export class Records {
 
   async all(): Promise<readonly FollowerRecord[]> {
     return this.isRecording ? await this.value.read() : [];
+  }
+
+  /** Returns the addresses of the followers that are connected to no node, as of the last check. Tools have no port. */
+  gone(): string[] {
+    const records = this.isRecording ? (this.value.known ?? []).filter((record) => !this.hasExpired(record)) : [];
+    const nowMs = this.server.env.clock.wallMs();
+    const connected = records.filter(
+      ({ finalOffset, seenMs }) => finalOffset === undefined && nowMs - seenMs < UNRENEWED_MS,
+    );
+    return [...new Set(records.map(({ address }) => address))].filter(
+      (address) => !address.endsWith(':0') && !connected.some((record) => record.address === address),
+    );
   }
 
   /** Stores the first record of a connection, and makes the nodes record all changes. */

@@ -45,14 +45,25 @@ export async function askCluster(parts: AskParts, first: Address, login: Login):
     id: String(await server.call('CLUSTER', 'MYID').catch(whenRefused)),
     members: membersIn(await server.call('KV.MEMBERS').catch(whenRefused), login.tls !== undefined),
   }));
-  if (asked.members.length === 0) return { cluster: new Map(), nodes: [await askNode(parts, first, login, undefined)] };
-  const nodes = asked.members.map((member) => askNode(parts, addressIn(member.address), login, member));
+  if (asked.members.length === 0) return { cluster: new Map(), nodes: [await examine(parts, first, login, undefined)] };
+  const nodes = asked.members.map((member) => examine(parts, addressIn(member.address), login, member));
   const isMember = asked.id === '' || asked.members.some(({ id }) => id === asked.id);
   return {
     cluster: asked.cluster,
     nodes: await Promise.all(nodes),
     outsider: isMember ? undefined : formatHostPort(first),
   };
+}
+
+/** The test has its own connection, so that a slow one does not make the node count as silent. */
+async function examine(parts: AskParts, at: Address, login: Login, member: Member | undefined): Promise<NodeFacts> {
+  const facts = await askNode(parts, at, login, member);
+  if (facts.contact !== 'answers') return facts;
+  // INFO needs no further right. An earlier release has no such section, and `shard` keeps the other shards out.
+  const result = await withNode(parts, at, login, async (server) =>
+    fieldsIn(await server.call('INFO', 'health', 'shard')).get('write_test'),
+  ).catch(messageOf);
+  return result === undefined || result === 'ok' || result === 'skipped' ? facts : { ...facts, writeFailure: result };
 }
 
 /** A node that is alone, or too busy, refuses these; whatever else is wrong with it shows in its own state. */

@@ -15,7 +15,7 @@ import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
 import { ofOrdering } from './ordering.ts';
 import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
-import { ofFollowers } from './followers.ts';
+import { ofFollowers, ofGoneFollowers } from './followers.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
 import { isShardDown, ofMachines } from './machines.ts';
@@ -67,6 +67,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofCentres(facts),
     ...ofLinks(facts),
     ...ofFollowers(nodes),
+    ...ofGoneFollowers(nodes),
     ...ofPauses(nodes, nowMs),
     ...ofAccess(nodes),
     ...ofBusExposure(nodes),
@@ -74,6 +75,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofMachines(nodes, asked),
     ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
     ...ofNotServing(facts),
+    ...ofWriteTests(nodes),
     ...ofLostCopies(facts),
     ...ofVoters(facts),
     ...ofFewCopies(facts),
@@ -112,6 +114,17 @@ function ofCluster(facts: ClusterFacts): Finding[] {
     found.push(notice(`nodes run versions ${[...versions].sort().join(' and ')}`, 'finish the upgrade, node by node'));
   }
   return [...found, ...ofHotKeys(nodes)];
+}
+
+function ofWriteTests(nodes: readonly NodeFacts[]): Finding[] {
+  const failed = nodes.filter(({ writeFailure }) => writeFailure !== undefined);
+  return [...new Set(failed.map(({ writeFailure }) => writeFailure))].map((failure) => {
+    const addresses = failed.filter(({ writeFailure }) => writeFailure === failure).map(({ address }) => address);
+    return problem(
+      `a test write and read has failed at ${addresses.join(', ')}: ${failure}`,
+      'solve the other problems first; if there are none, see the log of that node',
+    );
+  });
 }
 
 /** Nodes that were away do not know of the newest one. */

@@ -72,6 +72,20 @@ export function rejectionOf({ address, rejected }: ReportedFollower): Finding | 
   );
 }
 
+/** Each node knows of all followers. One that has just come back may still be listed by some. */
+export function ofGoneFollowers(nodes: readonly NodeFacts[]): Finding[] {
+  const connected = new Set(followersOf(nodes).map(({ address }) => address));
+  const gone = new Set(nodes.flatMap(({ info }) => info.get('followers_gone')?.split(',') ?? []));
+  return [...gone]
+    .filter((address) => address !== '' && !connected.has(address))
+    .map((address) =>
+      problem(
+        `the follower ${address} has gone, or its link is down`,
+        'check that it runs, and its masterauth and its log; if it was removed on purpose, this ends after repl-backlog-ttl',
+      ),
+    );
+}
+
 export function ofFollowers(nodes: readonly NodeFacts[]): Finding[] {
   return followersOf(nodes).flatMap((follower) => {
     const { address, node, state, copiedKeys, lagMs, leftOut } = follower;

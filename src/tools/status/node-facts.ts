@@ -94,6 +94,8 @@ export interface NodeFacts {
   readonly contact: Contact;
   /** Why it did not answer. */
   readonly failure: string | undefined;
+  /** Why it could not write and read a row. Undefined if it could, or has not tried. */
+  readonly writeFailure?: string | undefined;
   readonly slowReaders: readonly SlowReader[];
   readonly slowCommands: readonly SlowCommand[];
   /** The time that they are from: the slow log may be full of newer ones. */

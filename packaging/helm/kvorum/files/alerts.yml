@@ -129,6 +129,13 @@ groups:
         annotations:
           summary: 'the link from {{ $labels.instance }} to the centre {{ $labels.centre }} is down or behind'
           what_to_do: 'kvorum status gives the reason. If the centre is lost for good, run KV.LINK FORGET.'
+      - alert: KvorumFollowerGone
+        expr: max by (job) (kvorum_followers_gone) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'a follower of {{ $labels.job }} has gone, or its link is down'
+          what_to_do: 'kvorum status names it. Check that it runs, and its masterauth and its log.'
       - alert: KvorumSlowCommands
         expr: sum by (instance, cmd) (rate(kvorum_slow_commands_seconds_total[5m])) > 0.05
         for: 5m
