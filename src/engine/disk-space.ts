@@ -188,6 +188,8 @@ export class DiskSpace {
     const written = this.#written;
     // Another memtable would need another WAL file.
     if (written.now === written.flushed || this.#options.isFlushing() || this.#timer === undefined) return;
+    // On a copy-on-write file system without any space, even the end of the WAL could not be written.
+    if (this.#reserveUsed === 0 && !this.takesDeletions) return;
     written.flushed = written.now;
     this.#options.flush().catch((error: unknown) => {
       this.#options.log.warn('failed to flush deletions; their disk space is not reclaimed yet', {

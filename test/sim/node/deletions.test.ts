@@ -125,7 +125,7 @@ for (const [nodes, full] of [
     const machine = must(stage.machines[full], 'it exists');
     // This is less than the reserve for flushes.
     machine.disk.capacityBytes = machine.disk.usedBytes + 2_500_000;
-    await stage.until(() => engineOf(machine).refusal?.code === 'disk-full', 'the disk is full', 100);
+    await stage.until(() => engineOf(machine).isFull, 'the disk is full', 100);
     assert.equal(await stage.ask(full, ...START), '+OK');
     await untilStatus(stage, full, /done/);
     assert.equal(await stage.ask(full, 'EXISTS', 'p', 'p:0', 'p:99'), ':1');
