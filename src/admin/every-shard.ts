@@ -6,7 +6,7 @@
 
 import { Args } from '../commands/args.ts';
 import { CommandError } from '../commands/errors.ts';
-import { ErrorReply, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
+import { ErrorReply, isArray, OK, type Reply, VerbatimReply } from '../commands/reply.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { Dispatcher } from '../dispatch/dispatch.ts';
 import type { MachineShard, ShardReply } from '../dispatch/machine.ts';
@@ -18,6 +18,7 @@ import { asksFor } from './info.ts';
 import { sumInfo } from './info-sums.ts';
 import { isReadyCheck } from './sentinel.ts';
 import type { ServerCommand, ServerContext } from './server-command.ts';
+import { listText, sumSlowlog } from './slowlog-sums.ts';
 
 interface Rule {
   /** Whether the command waits for a shard however long that takes, as an order must. */
@@ -88,6 +89,9 @@ const rulesOf = ({ supervisorId }: MachineShard): Rules => ({
   'client|unblock': COUNTED,
   'client|pause': ALL_SUCCEED,
   'client|unpause': ALL_SUCCEED,
+  'slowlog|get': { waits: false, combine: (own, others, args) => sumSlowlog(own, textsOf(others), args) },
+  'slowlog|len': COUNTED,
+  'slowlog|reset': ALL_SUCCEED,
   'config|resetstat': ALL_SUCCEED,
   save: ALL_SUCCEED,
   bgsave: ALL_SUCCEED,
@@ -138,6 +142,7 @@ export async function runForShard(
   const reply = await orError(() => run(server.keyspace.newView(), args, context));
   if (reply instanceof ErrorReply) return { kind: 'error', text: reply.message };
   if (reply instanceof VerbatimReply) return { kind: 'text', text: reply.text };
+  if (isArray(reply)) return { kind: 'text', text: listText(reply) };
   return typeof reply === 'number' ? { kind: 'number', value: reply } : { kind: 'done' };
 }
 

@@ -9,7 +9,7 @@ import { container, integerOf, plainRow, wrongSubcommand } from './server-row.ts
 import type { LogEntry } from '../dispatch/observe/slowlog-ring.ts';
 import { type Stall, workOf } from '../dispatch/observe/stalls.ts';
 
-const DEFAULT_COUNT = 10;
+export const DEFAULT_COUNT = 10;
 const FLAGS: readonly CommandFlag[] = ['admin', 'loading', 'stale'];
 
 function get(_view: View, args: Args, { server }: ServerContext): Reply {

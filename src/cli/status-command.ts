@@ -1,9 +1,10 @@
-/** Runs `kvorum status`, `kvorum events` and `kvorum cluster` on the real network. */
+/** Runs `kvorum status`, `kvorum events`, `kvorum prefixes` and `kvorum cluster` on the real network. */
 
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
 import { runCluster } from '../tools/cluster/run-cluster.ts';
 import { runEvents } from '../tools/run-events.ts';
+import { runPrefixes } from '../tools/run-prefixes.ts';
 import { runStatus, type StatusParts } from '../tools/status/run-status.ts';
 
 /** Returns the exit code of `kvorum status <argv>`. */
@@ -19,6 +20,11 @@ export function runClusterHere(argv: readonly string[]): Promise<number> {
 /** Returns the exit code of `kvorum events <argv>`. */
 export function runEventsHere(argv: readonly string[]): Promise<number> {
   return runEvents(argv, realParts());
+}
+
+/** Returns the exit code of `kvorum prefixes <argv>`. */
+export function runPrefixesHere(argv: readonly string[]): Promise<number> {
+  return runPrefixes(argv, realParts());
 }
 
 function realParts(): StatusParts {

@@ -13,6 +13,7 @@ type Run = Subcommand['run'];
 const demo: Run = async (argv, program) => (await import('./demo-command.ts')).runDemoHere(argv.slice(1), program);
 const status: Run = async (argv) => (await import('./status-command.ts')).runStatusHere(argv.slice(1));
 const events: Run = async (argv) => (await import('./status-command.ts')).runEventsHere(argv.slice(1));
+const prefixes: Run = async (argv) => (await import('./status-command.ts')).runPrefixesHere(argv.slice(1));
 const changes: Run = async (argv) => (await import('./changes-command.ts')).runChangesHere(argv.slice(1));
 const cluster: Run = async (argv) => (await import('./status-command.ts')).runClusterHere(argv.slice(1));
 const backup: Run = async (argv) => (await import('./backup-command.ts')).runBackupHere(argv);
@@ -23,6 +24,7 @@ export const subcommands: readonly Subcommand[] = [
   { name: 'demo', summary: 'starts a cluster on this machine, and suggests commands to try', run: demo },
   { name: 'status', summary: 'shows a running cluster, what is wrong with it, and what to do', run: status },
   { name: 'events', summary: 'prints what has happened in a cluster, in the order of time', run: events },
+  { name: 'prefixes', summary: 'estimates the bytes and the growth under each key prefix', run: prefixes },
   { name: 'changes', summary: 'prints the changes of keys as JSON lines', run: changes },
   { name: 'cluster', summary: 'adds, drains, removes and replaces nodes', run: cluster },
   { name: 'backup', summary: 'backs up a server or a cluster; lists and verifies backups', run: backup },

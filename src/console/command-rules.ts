@@ -16,7 +16,7 @@ const COMMANDS: ReadonlySet<string> = new Set(
     'slowlog|get kv.hotkeys kv.untagged client|list client|kill kv.backup|status kv.events kv.history',
     'kv.repair|status kv.repair|start kv.repair|cancel',
     'kv.rebalance|status kv.rebalance|pause kv.rebalance|resume kv.link|list',
-    'scan type exists pttl expire persist renamenx unlink memory|usage',
+    'dbsize scan type exists pttl expire persist renamenx unlink memory|usage',
     'strlen getrange set setrange kv.get kv.set kv.del',
     'hlen hscan hget hset hsetnx hdel',
     'llen lrange lindex lset lrem rpush',

@@ -108,6 +108,10 @@ export function clientLine(server: ListingServer, client: Client, running?: Args
     ['resp', client.protocol],
     ['lib-name', client.libraryName],
     ['lib-ver', client.libraryVersion],
+    ['tot-net-in', counters.bytesIn],
+    ['tot-net-out', counters.bytesOut],
+    // As in Redis, a command counts once it has ended.
+    ['tot-cmds', client.commandsRun - Number(running !== undefined)],
   ];
   return fields.map(([name, value]) => `${name}=${value}`).join(' ');
 }

@@ -2,14 +2,15 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { counted, countText, sumOf } from '../lib/format.ts';
+import { type Branch, childrenOf, PrefixTree } from '../../src/util/prefix-tree.ts';
+import { counted, countText, sizeText, sumOf } from '../lib/format.ts';
+import { run } from '../lib/server.ts';
 import { databaseIn, linkTo, type Route } from '../lib/route.ts';
 import { escaped } from '../lib/bytes.ts';
 import { Preview } from '../parts/bytes-view.tsx';
 import { Card, Note, Progress } from '../parts/layout.tsx';
 import { DatabaseField } from './database-field.tsx';
 import { literal } from './find-keys.ts';
-import { type Branch, PrefixTree } from './prefix-tree.ts';
 import { scanKeys, ScanState, useScan, type Walk } from './scan.tsx';
 
 /** The scan pauses after this many steps, which examine about 10,000 keys. */
@@ -20,8 +21,14 @@ const SEPARATORS = [':', '/', '.', '-', '_', '|'];
 /** Its results are the steps themselves, so that it pauses even if the user may see none of the keys. */
 async function* fill(tree: PrefixTree, database: number): Walk<number> {
   const found: number[] = [];
+  // A user who may only list keys still gets their numbers.
+  const amountIn = (reply: unknown): number => (typeof reply === 'number' ? reply : 0);
+  tree.total = { keys: amountIn((await run([['DBSIZE']], { database }))[0]), atMs: performance.now() };
   for await (const step of scanKeys(database)) {
-    for (const key of step.found) tree.add(key);
+    const commands = step.found.map((key) => ['MEMORY', 'USAGE', key]);
+    const sizes = commands.length === 0 ? [] : await run(commands, { database });
+    for (const [i, key] of step.found.entries()) tree.add(key, amountIn(sizes[i]));
+    if (step.isLast) tree.total = { ...tree.total, keys: tree.root.keys };
     found.push(step.found.length);
     yield { ...step, found };
   }
@@ -30,10 +37,19 @@ async function* fill(tree: PrefixTree, database: number): Walk<number> {
 export function PrefixesPage({ route }: { route: Route }): VNode {
   const database = databaseIn(route);
   const [separator, setSeparator] = useState(':');
-  const tree = useMemo(() => new PrefixTree(separator), [separator, database]);
+  const trees = useMemo(() => [new PrefixTree(separator)], [separator, database]);
+  const [, setScans] = useState(0);
+  const [tree, earlier] = trees as [PrefixTree, PrefixTree?];
+  const scanAgain = (): void => {
+    trees.splice(0, trees.length, new PrefixTree(separator), tree);
+    setScans((count) => count + 1);
+  };
   const scan = useScan(() => fill(tree, database), [tree], PAGE_STEPS);
   const actions = (
     <>
+      <button type="button" disabled={scan.isRunning} onClick={scanAgain}>
+        Measure growth
+      </button>
       <label class="muted">
         Separator{' '}
         <select value={separator} onChange={({ currentTarget }) => setSeparator(currentTarget.value)}>
@@ -51,20 +67,25 @@ export function PrefixesPage({ route }: { route: Route }): VNode {
   return (
     <Card title="Prefixes" actions={actions}>
       <ScanState scan={scan} finished={`${counted(tree.root.keys, 'key')} in all`} />
-      {!scan.isLast && <Note>The counts cover only the keys examined so far.</Note>}
-      <Children branch={tree.root} total={tree.root.keys} database={database} />
+      {!scan.isLast && (
+        <Note>The counts cover only the keys examined so far. The sizes are estimates for all keys.</Note>
+      )}
+      <Children branch={tree.root} tree={tree} earlier={earlier} database={database} />
     </Card>
   );
 }
 
 interface BranchProps {
   readonly branch: Branch;
-  readonly total: number;
+  readonly tree: PrefixTree;
+  /** The previous scan, with which the growth is measured. */
+  readonly earlier: PrefixTree | undefined;
   readonly database: number;
 }
 
-function Children({ branch, total, database }: BranchProps): VNode {
-  const children = [...branch.children.values()].sort((a, b) => b.keys - a.keys || (a.prefix < b.prefix ? -1 : 1));
+function Children(props: BranchProps): VNode {
+  const { branch } = props;
+  const children = childrenOf(branch);
   const rest = {
     'under prefixes that are not listed': branch.unlisted,
     'without a further prefix': branch.keys - branch.unlisted - sumOf(children, ({ keys }) => keys),
@@ -72,7 +93,7 @@ function Children({ branch, total, database }: BranchProps): VNode {
   return (
     <ul class="tree">
       {children.map((child) => (
-        <Row key={child.prefix} branch={child} total={total} database={database} />
+        <Row key={child.prefix} {...props} branch={child} />
       ))}
       {Object.entries(rest).map(
         ([label, keys]) =>
@@ -81,7 +102,7 @@ function Children({ branch, total, database }: BranchProps): VNode {
               <div>
                 <span />
                 <i class="muted">{label}</i>
-                <Share keys={keys} total={total} />
+                <span class="muted">{countText(keys)}</span>
               </div>
             </li>
           ),
@@ -91,7 +112,7 @@ function Children({ branch, total, database }: BranchProps): VNode {
 }
 
 function Row(props: BranchProps): VNode {
-  const { branch, total, database } = props;
+  const { branch, database } = props;
   const [isOpen, setOpen] = useState(false);
   return (
     <li>
@@ -112,17 +133,21 @@ function Row(props: BranchProps): VNode {
         <a href={linkTo('keys', { database, match: `${literal(branch.prefix)}*` })}>
           <Preview value={branch.prefix} />
         </a>
-        <Share keys={branch.keys} total={total} />
+        <Share {...props} />
       </div>
       {isOpen && <Children {...props} />}
     </li>
   );
 }
 
-function Share({ keys, total }: { keys: number; total: number }): VNode {
+function Share({ branch, tree, earlier }: BranchProps): VNode {
+  const { root } = tree;
+  const growth = earlier && tree.growthOf(branch, earlier);
   return (
-    <Progress label="Share of the keys" share={keys / total}>
-      {countText(keys)}
+    <Progress label="Share of the data" share={root.bytes > 0 ? branch.bytes / root.bytes : branch.keys / root.keys}>
+      {counted(branch.keys, 'key')}
+      {root.bytes > 0 && `, ${sizeText(tree.estimate(branch.bytes))}`}
+      {growth !== undefined && `, ${growth < 0 ? '−' : '+'}${sizeText(Math.abs(growth))}/s`}
     </Progress>
   );
 }

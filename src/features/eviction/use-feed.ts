@@ -5,6 +5,7 @@
 
 import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { byMachine } from '../../cluster/machines.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import type { Peers } from '../../cluster/peers.ts';
@@ -36,6 +37,8 @@ export interface UseFeedDeps {
 export class UseFeed {
   private readonly deps: UseFeedDeps;
   private readonly notices = new Map<MemberId, ByteWriter>();
+  /** The shards of this machine, and the list of members in which they were found. */
+  private shards: { readonly of: unknown; readonly ids: readonly MemberId[] } = { of: undefined, ids: [] };
   private timer: Timer | undefined = undefined;
 
   constructor(deps: UseFeedDeps) {
@@ -50,6 +53,16 @@ export class UseFeed {
     for (const member of current) this.addFor(member, hash);
     for (const member of incoming) if (!current.includes(member)) this.addFor(member, hash);
     return current.includes(view.self) || incoming.includes(view.self);
+  }
+
+  /** Tells the other shards of this machine, any of which may be asked for OBJECT FREQ. */
+  addForMachine(hash: number): void {
+    const { topology, self } = this.deps.view;
+    if (this.shards.of !== topology?.members) {
+      const machine = [...byMachine(topology?.members ?? []).values()].find((all) => all.some(({ id }) => id === self));
+      this.shards = { of: topology?.members, ids: machine?.map(({ id }) => id) ?? [] };
+    }
+    for (const member of this.shards.ids) this.addFor(member, hash);
   }
 
   close(): void {

@@ -78,6 +78,7 @@ export class UseTracker implements UseCounter {
     for (const i of keyIndexes(command, args)) {
       if (isMiss(command, reply, i)) continue;
       const hash = hashOfKey(database, bytes, starts[i] as number, ends[i] as number);
+      if (!this.isEvicting) this.feed?.addForMachine(hash);
       if (feed?.add(slotOf(bytes, starts[i] as number, ends[i] as number), hash) ?? true) table.use(hash, nowMs);
     }
   }
