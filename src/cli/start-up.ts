@@ -50,8 +50,11 @@ export function announce(log: Log, node: Node, config: Config, version: string):
     log.info('port is 0: not listening for clients');
     return;
   }
-  if (address.startsWith('/')) log.info(`ready: redis-cli -s ${address}${passwordFlag(config)}`);
-  else announceReady(log, config, hostIn(address), server.port);
+  const isMember = node.whenMember(() => {
+    if (address.startsWith('/')) log.info(`ready: redis-cli -s ${address}${passwordFlag(config)}`);
+    else announceReady(log, config, hostIn(address), server.port);
+  });
+  if (!isMember) log.info('this node refuses keys until it has joined its cluster');
 }
 
 /** Like `announce`, for the supervisor of shards. */

@@ -2,10 +2,18 @@
 
 import { createNodeEnv } from '../env/node-env.ts';
 import { silentLog } from '../env/env.ts';
+import { abortOnStopSignals } from '../env/stop-signals.ts';
 import { runCluster } from '../tools/cluster/run-cluster.ts';
 import { runEvents } from '../tools/run-events.ts';
 import { runPrefixes } from '../tools/run-prefixes.ts';
 import { runStatus, type StatusParts } from '../tools/status/run-status.ts';
+
+const INTERRUPTED =
+  '\nkvorum cluster: interrupted. Moves that have been ordered go on. Repeat the command to wait for them and to finish ' +
+  'a removal, or run KV.REBALANCE CANCEL.';
+
+/** What a shell reports for a process that SIGINT has ended. */
+const EXIT_BY_SIGINT = 130;
 
 /** Returns the exit code of `kvorum status <argv>`. */
 export function runStatusHere(argv: readonly string[]): Promise<number> {
@@ -14,7 +22,14 @@ export function runStatusHere(argv: readonly string[]): Promise<number> {
 
 /** Returns the exit code of `kvorum cluster <argv>`. */
 export function runClusterHere(argv: readonly string[]): Promise<number> {
-  return runCluster(argv, realParts());
+  const parts = realParts();
+  const interrupt = new AbortController();
+  abortOnStopSignals(['SIGINT'], interrupt);
+  interrupt.signal.addEventListener('abort', () => {
+    parts.printError(INTERRUPTED);
+    process.exit(EXIT_BY_SIGINT);
+  });
+  return runCluster(argv, parts);
 }
 
 /** Returns the exit code of `kvorum events <argv>`. */

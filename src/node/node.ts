@@ -218,6 +218,20 @@ export class Node {
     return this.modules.partsOf(archiveModule)?.nodeLagMs() ?? 0;
   }
 
+  /** Calls `run` once this node has a cluster, or at once if it needs none. Returns whether it has called it. */
+  whenMember(run: () => void): boolean {
+    const keeper = this.base?.keeper;
+    if (keeper === undefined || keeper.topology !== undefined) {
+      run();
+      return true;
+    }
+    const stop = keeper.onTopology(() => {
+      stop();
+      run();
+    });
+    return false;
+  }
+
   /** Returns why clients should use another node for now, or undefined if this one is ready. */
   whyNotReady(): string | undefined {
     return this.closingClients === undefined ? this.modules.whyNotReady() : 'the node is shutting down';

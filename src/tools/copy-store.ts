@@ -52,9 +52,9 @@ export interface Copied {
 }
 
 /** Whether `path` does not exist, or is a directory without anybody's data. */
-export function isEmptyDirectory(disk: Disk, path: string): boolean {
+export function isEmptyDirectory(disk: Disk, path: string, except?: string): boolean {
   if (!disk.exists(path)) return true;
-  return disk.list(path).every((name) => NOT_DATA.has(name));
+  return disk.list(path).every((name) => NOT_DATA.has(name) || name === except);
 }
 
 /** Rejects with an error for the operator; then nothing remains in `target`. */

@@ -1,7 +1,7 @@
 /** The command lines `kvorum backup` and `kvorum restore`. */
 
 import { bytesText, utf8 } from '../util/bytes.ts';
-import { messageOf, type TlsIdentity } from '../env/env.ts';
+import { removeTree, messageOf, type TlsIdentity } from '../env/env.ts';
 import { resolve } from 'node:path';
 import { SLOT_COUNT } from '../schema/slot.ts';
 import { Config, ConfigError } from '../config/config.ts';
@@ -16,6 +16,7 @@ import {
   runClusterBackup,
   showBackups,
 } from './backup/run-cluster-backup.ts';
+import { UNFINISHED_COPY } from '../engine/open.ts';
 import { copyStore, isEmptyDirectory, type Copied } from './copy-store.ts';
 import { backupRunning, HasShards } from './online-backup.ts';
 import { counted } from './tool.ts';
@@ -405,6 +406,7 @@ function choiceOf(values: Line['values'], { env }: BackupParts): BackupChoice {
 
 /** Restores a cluster backup into a directory. */
 async function restoreAll(source: string, choice: BackupChoice, target: string, parts: BackupParts): Promise<void> {
+  await removeRemains(target, parts);
   await intoEmpty(target, parts, async () => {
     const lock = await parts.lock(target);
     try {
@@ -413,6 +415,18 @@ async function restoreAll(source: string, choice: BackupChoice, target: string, 
       lock?.release();
     }
   });
+}
+
+/** An interrupted restore has usually left nothing but its unfinished store. The lock shows that it has ended. */
+async function removeRemains(target: string, parts: BackupParts): Promise<void> {
+  const { disk } = parts;
+  if (!disk.exists(`${target}/${UNFINISHED_COPY}/data`) || !isEmptyDirectory(disk, target, UNFINISHED_COPY)) return;
+  const lock = await parts.lock(target);
+  try {
+    removeTree(disk, `${target}/${UNFINISHED_COPY}`);
+  } finally {
+    lock?.release();
+  }
 }
 
 /** A backup has no lock file. A server's data has one, and must not change while it is copied. */
@@ -427,7 +441,13 @@ async function into(target: string, parts: BackupParts, copy: (target: string) =
 }
 
 async function intoEmpty<T>(target: string, { disk }: BackupParts, work: () => Promise<T>): Promise<T> {
-  if (!isEmptyDirectory(disk, target)) throw new Error(`${target} is not empty: specify a new or empty directory`);
+  if (!isEmptyDirectory(disk, target)) {
+    // A folder of backups has such a directory too, so nothing is deleted unasked.
+    const remains = disk.exists(`${target}/${UNFINISHED_COPY}`)
+      ? '; if it holds the remains of an interrupted restore, delete them'
+      : '';
+    throw new Error(`${target} is not empty: specify a new or empty directory${remains}`);
+  }
   const isNew = !disk.exists(target);
   disk.makeDirectory(target);
   try {

@@ -522,3 +522,12 @@ test('it reports the nodes that cannot write, and a follower that has gone', () 
     ['the follower x:2 has gone, or its link is down'],
   );
 });
+
+test('it does not advise to replace a member by a node that has keys', () => {
+  const remedyFor = (strangerKeys: number): string | undefined => {
+    const gone = node('b:1', {}, { ...ABSENT, contact: 'replaced', member: member('b:1', DEAD), strangerKeys });
+    return findingsOf(cluster([node('a:1'), gone]), NOW_MS).find(({ what }) => what.includes('another node'))?.remedy;
+  };
+  assert.match(remedyFor(0) ?? '', /kvorum cluster replace/);
+  assert.match(remedyFor(5) ?? '', /old disk.*empty dir/);
+});

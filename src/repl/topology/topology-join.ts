@@ -138,6 +138,11 @@ export class TopologyJoin {
     return textOf(this.options.values.getValue(FOUNDED_EMPTY) ?? EMPTY) === this.keeper.clusterId;
   }
 
+  /** Why the attempts to join at the start have failed. It is empty before the first has. */
+  get failure(): string {
+    return this.seedFailures.size > 0 ? [...new Set(this.seedFailures.values())].join('; ') : this.lastReason;
+  }
+
   /** Tells the node at the member's address, which belongs to another cluster, whose place it has taken. */
   claim(member: Entry): void {
     void this.ask(busAddress(member), { kind: 'claim', member, caller: this.options.entry });
@@ -171,6 +176,10 @@ export class TopologyJoin {
       );
     }
     const mayFound = bootstrap && seeds[0] === busAddress(this.options.entry);
+    if (!mayFound && seeds.every((seed) => seed === busAddress(this.options.entry))) {
+      this.lastReason = 'join names only this node itself; name a member, or remove join to found a cluster';
+      this.env.log.warn('cannot join a cluster', { reason: this.lastReason });
+    }
     let isClear = false;
     while (!this.life.isOver && this.keeper.topology === undefined) {
       isClear ||= await this.tryToClear();
@@ -489,7 +498,7 @@ export class TopologyJoin {
 
   private noAnswer(address: string): string {
     const why = this.options.bus.whyMissed(address);
-    return `no answer from ${address}${why === undefined ? '' : `: ${why}`}`;
+    return `no answer from ${address}, which is the node's bus port (its cluster-port, or else its port plus 10000)${why === undefined ? '' : `: ${why}`}`;
   }
 
   private deadlineMs(): number {

@@ -13,6 +13,7 @@ import {
   hotKeysIn,
   infoCommand,
   isThere,
+  keysIn,
   type Member,
   membersIn,
   type NodeFacts,
@@ -101,7 +102,7 @@ async function askNode(parts: AskParts, at: Address, login: Login, member: Membe
       if (member !== undefined && !isThere({ member }) && id !== undefined && id !== member.id) {
         // Only these fields say something about the member.
         const claim = new Map([...info].filter(([name]) => name.startsWith('address_claimed')));
-        return { ...failed('replaced', 'another node runs at its address'), info: claim };
+        return { ...failed('replaced', 'another node runs at its address'), info: claim, strangerKeys: keysIn(info) };
       }
       const isPiling = numberIn(info, 'client_recent_max_output_buffer') >= UNREAD_BYTES;
       const slowLog = ['SLOWLOG', 'GET', String(SLOW.count)];

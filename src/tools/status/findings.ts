@@ -14,7 +14,16 @@ import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
 import { ofDeletions } from './deletions.ts';
 import { ofOrdering } from './ordering.ts';
-import { cli, clusterTool, type Finding, notice, problem } from './finding.ts';
+import {
+  AT_MAXCLIENTS,
+  cli,
+  clusterTool,
+  connectAdvice,
+  type Finding,
+  MAXCLIENTS_ADVICE,
+  notice,
+  problem,
+} from './finding.ts';
 import { ofFollowers, ofGoneFollowers } from './followers.ts';
 import { ofFollowing } from './following.ts';
 import { ofLinks } from './links.ts';
@@ -238,12 +247,19 @@ function ofLostNode(node: NodeFacts): Finding[] {
   return [
     problem(
       `${address} answers, but is unreachable from the node that was asked`,
-      "check again in a minute; if it persists, check that the nodes can reach each other's bus ports",
+      connectAdvice(node.info) ??
+        "check again in a minute; if it persists, check that the nodes can reach each other's bus ports",
     ),
   ];
 }
 
-function ofGoneNode({ address, member, contact }: NodeFacts, asked: NodeFacts | undefined): Finding {
+function ofGoneNode({ address, member, contact, strangerKeys = 0 }: NodeFacts, asked: NodeFacts | undefined): Finding {
+  if (contact === 'replaced' && strangerKeys > 0) {
+    return problem(
+      `another node, which is not a member, runs at ${address}; it has keys, so it cannot join`,
+      "it may run on an old disk: stop it, and start it with the member's dir, or with an empty dir and --join",
+    );
+  }
   if (contact === 'replaced') {
     return problem(
       `another node, which is not a member, runs at ${address}`,
@@ -272,6 +288,8 @@ function ofFailure(address: string, failure: string): Finding {
       `${cli(address)} SCRIPT KILL (or FUNCTION KILL) stops it; use KV.KILL if it has written`,
     );
   }
+  if (AT_MAXCLIENTS.test(failure))
+    return problem(`${address} has reached maxclients, and refuses connections`, MAXCLIENTS_ADVICE);
   if (/^(?:NOAUTH|WRONGPASS|NOPERM)/.test(failure)) {
     return problem(`${address} denies access: ${failure}`, 'pass --user and --pass, or set KVORUM_AUTH');
   }

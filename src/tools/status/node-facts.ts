@@ -94,6 +94,8 @@ export interface NodeFacts {
   readonly contact: Contact;
   /** Why it did not answer. */
   readonly failure: string | undefined;
+  /** If it is `replaced`: the keys of the node that runs at its address. */
+  readonly strangerKeys?: number;
   /** Why it could not write and read a row. Undefined if it could, or has not tried. */
   readonly writeFailure?: string | undefined;
   readonly slowReaders: readonly SlowReader[];

@@ -17,7 +17,7 @@ import {
   tlsOptionsText,
 } from '../command-line.ts';
 import { askCluster, type AskParts, SilentNodeError } from './ask-cluster.ts';
-import type { Finding } from './finding.ts';
+import { AT_MAXCLIENTS, type Finding, MAXCLIENTS_ADVICE } from './finding.ts';
 import { findingsOf } from './findings.ts';
 import { followersOf } from './followers.ts';
 import { type ClusterFacts } from './node-facts.ts';
@@ -84,7 +84,8 @@ async function show(line: StatusLine, parts: StatusParts, before: string): Promi
   try {
     facts = await askCluster(parts, line.first, line.login);
   } catch (error) {
-    const advice = error instanceof RemoteError ? '' : `\n${adviceFor(error, line.login)}`;
+    const isPlain = error instanceof RemoteError && !AT_MAXCLIENTS.test(error.message);
+    const advice = isPlain ? '' : `\n${adviceFor(error, line.login)}`;
     parts.printError(`${before}kvorum status: ${oneLine(messageOf(error))}${advice}`);
     return exitCode.PROBLEMS;
   }
@@ -100,6 +101,7 @@ function withOptions(finding: Finding, options: string): Finding {
 }
 
 function adviceFor(error: unknown, { tls }: Login): string {
+  if (AT_MAXCLIENTS.test(messageOf(error))) return MAXCLIENTS_ADVICE;
   if (/closed the connection|certificate|SSL|TLS/.test(messageOf(error))) {
     return tls === undefined
       ? 'if that is a TLS port, give --tls and --cacert, and --cert and --key if the node asks for a client certificate'

@@ -1,7 +1,7 @@
 /** The findings of `kvorum status` about slots: whether they are served, how many copies they have, and their moves. */
 
 import { counted } from '../tool.ts';
-import { cli, type Finding, notice, problem } from './finding.ts';
+import { cli, connectAdvice, type Finding, notice, problem } from './finding.ts';
 import { type ClusterFacts, copiesIn, isThere, numberIn, plannedCopiesIn } from './node-facts.ts';
 
 /** A majority of fewer copies than this is all of them. */
@@ -55,15 +55,17 @@ export function ofNotServing({ cluster, nodes }: ClusterFacts): Finding[] {
   if (numberIn(cluster, 'cluster_slots_fail') > 0) return [];
   return nodes
     .filter(({ clusterState }) => clusterState === 'fail')
-    .map(({ address, member }) =>
+    .map(({ address, member, info }) =>
       member === undefined
         ? problem(
             `${address} has not joined its cluster, and refuses all keys`,
-            'its log says why; check that join names a member, that its bus port is open, and that cluster-secret is the same',
+            connectAdvice(info) ??
+              'its log says why; check that join names a member, that its bus port is open, and that cluster-secret is the same',
           )
         : problem(
             `${address} does not serve every slot: it reports cluster_state:fail`,
-            `${cli(address)} KV.MEMBERS shows which nodes it cannot reach, and its log says more`,
+            connectAdvice(info) ??
+              `${cli(address)} KV.MEMBERS shows which nodes it cannot reach, and its log says more`,
           ),
     );
 }

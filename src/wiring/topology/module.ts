@@ -12,12 +12,16 @@ import { CentreForget } from '../../repl/topology/centre-forget.ts';
 import { LOST_CENTRE } from '../../repl/topology/centre-message.ts';
 import { DOWNGRADE_HOLD, DowngradeHolds } from '../../repl/topology/downgrade-holds.ts';
 import { TopologyFeatures } from '../../repl/topology/topology-features.ts';
-import { TOPOLOGY_GET } from '../../repl/topology/topology-keeper.ts';
+import { busAddress, TOPOLOGY_GET } from '../../repl/topology/topology-keeper.ts';
 import { TopologyRegister } from '../../repl/topology/topology-register.ts';
 import { TOPOLOGY_ASK, TopologyVoter } from '../../repl/topology/topology-voter.ts';
 import { textOf, utf8 } from '../../util/bytes.ts';
+import { oneLine } from '../../util/one-line.ts';
 import { rollbackModule } from '../rollback/module.ts';
 import { OwnRows } from './own-rows.ts';
+
+/** INFO names this many of the reasons why members cannot be reached. */
+const MAX_REASONS = 3;
 
 export const topologyModule = defineClusterModule({
   name: 'topology',
@@ -80,6 +84,13 @@ export const topologyModule = defineClusterModule({
         moveMachine: (address) => shard.moveMachine(address),
       },
     });
+    const connectFailure = (): string => {
+      if (keeper.topology === undefined) return joining.failure;
+      const missed = keeper.topology.members.filter(({ id }) => !keeper.isHealthy(id));
+      return [...new Set(missed.flatMap((member) => bus.whyMissed(busAddress(member)) ?? []))]
+        .slice(0, MAX_REASONS)
+        .join('; ');
+    };
     peers.serveBytes(JOIN, joining.onJoin);
     peers.serve(TOPOLOGY_GET, keeper.onGet);
     peers.serveBytes(TOPOLOGY_ASK, voter.onAsk);
@@ -90,6 +101,7 @@ export const topologyModule = defineClusterModule({
       holds,
       agreement,
       joining,
+      info: () => [['connect_failure', oneLine(connectFailure())]],
       stop() {
         joining.close();
         register.close();
