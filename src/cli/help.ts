@@ -16,7 +16,6 @@ export const overview = `kvorum [kvorum.conf] [--directive value ...]
 
 kvorum SUBCOMMAND ...
 ${subcommands.map(({ name, summary }) => `  ${name.padEnd(9)}${summary}`).join('\n')}
-
 kvorum --version
 kvorum --help SUBCOMMAND|TOPIC, with these topics:
   ${[...optionGroups.map(({ topic }) => topic), ALL_TOPICS].join(' ')}`;

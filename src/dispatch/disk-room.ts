@@ -3,10 +3,11 @@
 import type { Args } from '../commands/args.ts';
 import { ErrorReply } from '../commands/reply.ts';
 import { keyIndexes } from '../commands/table.ts';
+import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import { rowNameOf } from '../keyspace/rows/row-namer.ts';
 import type { AnyCommand, Client } from './client.ts';
-import type { Server } from './server-state.ts';
+import type { NodeServices } from './node-services.ts';
 
 export function refusedWrites(reason: string): string {
   return `MISCONF Kvorum is currently refusing writes: ${reason}`;
@@ -20,7 +21,7 @@ function addsData({ flags, name }: AnyCommand): boolean {
 }
 
 export class DiskRoom {
-  private readonly server: Pick<Server, 'keyspace' | 'rows' | 'fullReplicas'>;
+  private readonly server: Pick<NodeServices, 'rows' | 'fullReplicas'> & { readonly keyspace: Keyspace };
 
   constructor(server: DiskRoom['server']) {
     this.server = server;

@@ -111,6 +111,8 @@ export class DiskSpace {
     const written = this.#written;
     written.now = bytes;
     if (bytes - written.checked <= this.#options.reserveBytes * UNCHECKED_PART || this.#timer === undefined) return;
+    // The WAL, a flush and a compaction each store these writes once, so a disk with much space is still not full.
+    if (this.#freeBytes - 3 * (bytes - written.checked) > 2 * this.neededBytes) return;
     this.#check();
     // The WAL of a whole memtable would use up what is lent, especially if shards share the disk.
     if (this.isFull) this.#options.timers.atTickEnd(() => this.#flushWhatFrees());

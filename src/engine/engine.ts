@@ -88,7 +88,7 @@ export class Engine implements Store {
   /** A listener may call `writeMark`. If it throws, the write fails. */
   readonly beforeWrite = new Emitter<[frees: boolean]>();
   isFull = false;
-  readonly onFullChange = new Emitter<[]>();
+  readonly onFullChange = new Emitter();
 
   readonly #env: EngineOpen;
   readonly #options: EngineOptions;

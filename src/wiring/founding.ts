@@ -13,14 +13,7 @@ import { worksWhileLoading } from '../dispatch/refusals.ts';
 import { monotonicMs, sleep } from '../env/env.ts';
 import type { ClusterKernel } from '../kernel/kernel.ts';
 import { defineClusterModule } from '../kernel/module.ts';
-import {
-  CLAIM_WITHIN_MS,
-  claimRemedy,
-  claimText,
-  type FounderFacts,
-  heedsClaims,
-  verdictOn,
-} from '../repl/topology/founding-core.ts';
+import { CLAIM_WITHIN_MS, type FounderFacts, heedsClaims, verdictOn } from '../repl/topology/founding-core.ts';
 import type { Claim } from '../repl/topology/join-message.ts';
 import type { TopologyJoin } from '../repl/topology/topology-join.ts';
 import { busAddress } from '../repl/topology/topology-keeper.ts';
@@ -60,6 +53,21 @@ export const foundingModule = defineClusterModule({
     };
   },
 });
+
+/** Returns what is wrong, for clients and operators. */
+function claimText({ member, caller }: Claim, obstacle: string | undefined): string {
+  const what = `the node at ${formatHostPort(member)} began with an empty dir, but is the member ${member.identity} to the cluster of ${formatHostPort(caller)}`;
+  return `${what}; ${obstacle === undefined ? 'it is joining that cluster' : `it cannot join that cluster: ${obstacle}`}`;
+}
+
+function claimRemedy({ member, caller }: Claim): string {
+  const server = formatHostPort(caller);
+  return (
+    "stop it, and start it with that member's dir, whose volume may not be mounted; " +
+    `if that dir is lost, start it with another empty dir and --join ${server}; ` +
+    `to keep it as a separate cluster, run kvorum cluster remove ${member.identity} --server ${server} and restart it`
+  );
+}
 
 function refusalOf({ what, remedy }: Dispute): string {
   return `CLUSTERDOWN ${what}. To repair this, ${remedy}`;

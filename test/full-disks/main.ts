@@ -71,7 +71,13 @@ const ROUNDS: readonly Round[] = [
       await until('the keys are gone', async () => (await client.call('DBSIZE')) === 1, 600_000);
     },
   },
-  { name: 'FLUSHALL', valueBytes: 20_000, empty: async (client) => void (await succeeds(client, 'FLUSHALL')) },
+  {
+    name: 'FLUSHALL',
+    valueBytes: 20_000,
+    async empty(client) {
+      await succeeds(client, 'FLUSHALL');
+    },
+  },
 ];
 
 function partsOf<T>(all: readonly T[], length: number): T[][] {

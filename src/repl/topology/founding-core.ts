@@ -7,7 +7,6 @@
  * - A founder leaves its cluster only if that loses nothing, and if it will count as the member that was claimed.
  */
 
-import { formatHostPort } from '../../config/cluster-options.ts';
 import { hasSameName } from '../../cluster/former-selves.ts';
 import { assert } from '../../util/assert.ts';
 import type { Claim, Entry } from './join-message.ts';
@@ -38,19 +37,4 @@ export function verdictOn({ member }: Claim, facts: FounderFacts): Verdict {
   if (facts.machines > 1) return { kind: 'stay', obstacle: 'other nodes have joined it' };
   if (hasSameName(member, facts.entry)) return { kind: 'join' };
   return { kind: 'stay', obstacle: "it does not announce that member's host and data centre" };
-}
-
-/** Returns what is wrong, for clients and operators. */
-export function claimText({ member, caller }: Claim, obstacle: string | undefined): string {
-  const what = `the node at ${formatHostPort(member)} began with an empty dir, but is the member ${member.identity} to the cluster of ${formatHostPort(caller)}`;
-  return `${what}; ${obstacle === undefined ? 'it is joining that cluster' : `it cannot join that cluster: ${obstacle}`}`;
-}
-
-export function claimRemedy({ member, caller }: Claim): string {
-  const server = formatHostPort(caller);
-  return (
-    "stop it, and start it with that member's dir, whose volume may not be mounted; " +
-    `if that dir is lost, start it with another empty dir and --join ${server}; ` +
-    `to keep it as a separate cluster, run kvorum cluster remove ${member.identity} --server ${server} and restart it`
-  );
 }
