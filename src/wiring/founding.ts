@@ -4,6 +4,7 @@
  */
 
 import { Backoff, retryMs } from '../background/retry.ts';
+import { isFoundedEmptyBy } from '../cluster/cluster-id.ts';
 import { byMachine, machineOf } from '../cluster/machines.ts';
 import { aboutOf } from '../cluster/membership.ts';
 import { ownersOf } from '../cluster/slot-stretches.ts';
@@ -115,7 +116,7 @@ export class Founding {
     const isYoung = this.hasStartedEmpty && monotonicMs(env.clock) < this.startedMs + CLAIM_WITHIN_MS;
     return {
       entry,
-      hasFoundedEmpty: this.joining.hasFoundedEmpty,
+      hasFoundedEmpty: isFoundedEmptyBy(keeper.clusterId ?? '', entry.identity),
       hasJustFounded: isYoung,
       machines: byMachine(keeper.topology?.members ?? []).size,
       holdsKeys: hasRows(state),

@@ -11,7 +11,6 @@
 
 import { Lifetime } from '../../background/lifetime.ts';
 import { retryMs } from '../../background/retry.ts';
-import type { DurableValues } from '../../schema/durable-values.ts';
 import type { Policy } from '../../schema/policy.ts';
 import { must } from '../../util/assert.ts';
 import { copyOf, EMPTY, textOf, utf8 } from '../../util/bytes.ts';
@@ -65,7 +64,6 @@ export interface TopologyJoinOptions {
   /** Set if this node is a shard. */
   readonly shard?: JoiningShard | undefined;
   readonly env: Pick<Env, 'clock' | 'timers' | 'random' | 'log'>;
-  readonly values: DurableValues;
   readonly keeper: TopologyKeeper;
   /** The initial key policies (schema/policy.ts) if this node founds a cluster. By default there are none. */
   readonly policies?: readonly Policy[];
@@ -95,9 +93,6 @@ export interface TopologyJoinOptions {
 
 /** The name of the durable value with the policies of a cluster that was restored from a backup, as JSON. */
 export const RESTORED_POLICIES = 'restored-policies';
-
-/** The name of the durable value with the id of the cluster that this node has founded without keys. */
-const FOUNDED_EMPTY = 'founded-empty';
 
 /**
  * Before a single node admits another, it scans its data for values that cannot be replicated (`whyAlone`). A clean
@@ -131,11 +126,6 @@ export class TopologyJoin {
     this.options = options;
     this.env = options.env;
     this.keeper = options.keeper;
-  }
-
-  /** Whether this node has founded its present cluster, and had no keys then. */
-  get hasFoundedEmpty(): boolean {
-    return textOf(this.options.values.getValue(FOUNDED_EMPTY) ?? EMPTY) === this.keeper.clusterId;
   }
 
   /** Why the attempts to join at the start have failed. It is empty before the first has. */
@@ -348,10 +338,10 @@ export class TopologyJoin {
   // --- joining a cluster -------------------------------------------------------------------------------------------
 
   private async found(): Promise<void> {
-    const clusterId = newClusterId(this.env.random.bytes(CLUSTER_ID_RANDOM_BYTES));
     const { entry, replicas, policies = [] } = this.options;
+    const emptyFounder = this.options.holdsKeys() ? undefined : entry.identity;
+    const clusterId = newClusterId(this.env.random.bytes(CLUSTER_ID_RANDOM_BYTES), emptyFounder);
     const features = this.options.features?.() ?? [];
-    if (!this.options.holdsKeys()) await this.options.values.setValue(FOUNDED_EMPTY, utf8(clusterId));
     await this.keeper.adopt({ ...foundTopology(clusterId, entry, replicas), policies, features });
     this.env.log.info('founded a cluster', { event: 'member', cluster: clusterId });
   }

@@ -65,7 +65,6 @@ export const topologyModule = defineClusterModule({
     const { shard } = server.machine;
     const joining = new TopologyJoin({
       env,
-      values: engine,
       keeper,
       register,
       voter,

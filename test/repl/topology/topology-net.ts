@@ -146,7 +146,6 @@ export class TopologyNode {
     const { register } = this;
     this.joining = new TopologyJoin({
       env,
-      values,
       keeper,
       register,
       voter,
