@@ -361,6 +361,18 @@ async function opensPrefixes(visitor: Visitor): Promise<void> {
   await visitor.page.goto(`${origin}/#/prefixes?db=5`);
   const tree = visitor.region('Prefixes');
   await tree.getByText('254 keys in all').waitFor();
+  await redis.pipeline([
+    ['SELECT', 5],
+    ['SET', 'shop:open', 'x'.repeat(100_000)],
+    ['SELECT', 0],
+  ]);
+  await visitor.pressButton(tree, 'Measure growth');
+  await tree
+    .getByRole('listitem')
+    .first()
+    .getByText(/^4 keys, .*, \+[1-9].*\/s$/)
+    .waitFor();
+  await tree.getByText('254 keys in all').waitFor();
   await visitor.pressButton(tree, 'Prefixes under user:');
   await tree.getByText(/^under prefixes that are not listed\s*50$/).waitFor();
   await visitor.pressButton(tree, 'Prefixes under user:');

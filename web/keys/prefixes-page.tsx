@@ -47,9 +47,6 @@ export function PrefixesPage({ route }: { route: Route }): VNode {
   const scan = useScan(() => fill(tree, database), [tree], PAGE_STEPS);
   const actions = (
     <>
-      <button type="button" disabled={scan.isRunning} onClick={scanAgain}>
-        Measure growth
-      </button>
       <label class="muted">
         Separator{' '}
         <select value={separator} onChange={({ currentTarget }) => setSeparator(currentTarget.value)}>
@@ -70,6 +67,9 @@ export function PrefixesPage({ route }: { route: Route }): VNode {
       {!scan.isLast && (
         <Note>The counts cover only the keys examined so far. The sizes are estimates for all keys.</Note>
       )}
+      <button type="button" disabled={scan.isRunning} onClick={scanAgain}>
+        Measure growth
+      </button>
       <Children branch={tree.root} tree={tree} earlier={earlier} database={database} />
     </Card>
   );
