@@ -102,10 +102,12 @@ export class HealingCore {
   }
 
   /** Returns the members that are silent now. A node without a majority finds none, since the fault may be its own. */
-  private watch({ topology, self, isHealthy, isHeard }: HealingView, nowMs: number): Member[] {
+  private watch({ topology, self, formerSelves, isHealthy, isHeard }: HealingView, nowMs: number): Member[] {
     const gapMs = Math.min(MAX_GAP_MS, nowMs - (this.lookedMs ?? nowMs));
     this.lookedMs = nowMs;
-    const hasMajority = isMajorityOfMachines(topology.members, ({ id }) => isHealthy(id));
+    // A former self that is drained stands for the same machine as this node, which must not count twice.
+    const counted = topology.members.filter(({ id, weight }) => weight > 0 || !formerSelves.some((it) => it.id === id));
+    const hasMajority = isMajorityOfMachines(counted, ({ id }) => isHealthy(id));
     const silent = hasMajority ? topology.members.filter((member) => member.id !== self && !isHeard(member)) : [];
     this.silentMs = new Map(silent.map(({ id }) => [id, (this.silentMs.get(id) ?? -gapMs) + gapMs]));
     return silent;

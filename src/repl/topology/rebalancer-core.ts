@@ -372,7 +372,8 @@ export class RebalancerCore {
 
   /**
    * Returns the moves to cancel, as a map from the slot to the epoch at which its move started. A move is cancelled if
-   * its incoming replicas have lost their majority while the slot's current replicas still have one. A pause
+   * its incoming replicas have lost their majority while the slot's current replicas still have one. So is a move to a
+   * member that is down and drained, which would only take the slot from a live replica. A pause
    * cancels all unfinished moves, so that no slot needs a joint quorum for as long as it lasts.
    */
   private movesToCancel(view: RebalancerView, nowMs: number): Map<number, number> {
@@ -382,8 +383,11 @@ export class RebalancerCore {
       nowMs - sinceMs >= this.limits.cancelAfterMs ? [id] : [],
     );
     if (this.moving === 0 || (gone.length === 0 && !steering.isPaused)) return cancel;
+    const drained = new Set(view.topology.members.flatMap(({ id, weight }) => (weight === 0 ? [id] : [])));
     const isStuck = ({ current, incoming }: Replicas): boolean =>
-      !hasQuorumWithout(incoming, (id) => gone.includes(id)) && hasQuorumWithout(current, (id) => !view.isHealthy(id));
+      (!hasQuorumWithout(incoming, (id) => gone.includes(id)) ||
+        incoming.some((id) => gone.includes(id) && drained.has(id) && !current.includes(id))) &&
+      hasQuorumWithout(current, (id) => !view.isHealthy(id));
     for (const { from, end, entry } of stretchesOf(slots)) {
       if (entry.replicas.incoming.length === 0 || !(steering.isPaused || isStuck(entry.replicas))) continue;
       for (let slot = from; slot < end; slot++) if (!this.finished.has(slot)) cancel.set(slot, entry.since);
