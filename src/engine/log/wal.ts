@@ -98,8 +98,8 @@ export class Wal {
   isLate = false;
   /** Called whenever `isLate` has changed. */
   readonly onLate = new Emitter();
-  /** A group was written with the last of the space. */
   #keepsLittle = false;
+  /** A group was written with the last of the space. */
   readonly onFull = new Emitter<[error: DiskError]>();
   /** Set once the disk has failed for good. */
   failure: EngineError | undefined = undefined;
