@@ -40,8 +40,9 @@ export class DiskRoom {
 
   private whyNoRoom(client: Client, command: AnyCommand, args: Args): string | undefined {
     const { keyspace, rows, fullReplicas } = this.server;
-    if (rows?.isShared !== true || fullReplicas === undefined)
-      return keyspace.store.isFull ? 'the disk is full' : undefined;
+    if (rows?.isShared !== true) return keyspace.store.isFull ? 'the disk is full' : undefined;
+    // Shared rows are written by their replicas, so this node's own disk does not decide.
+    if (fullReplicas === undefined) return undefined;
     const keys = keyIndexes(command, args).flatMap((i) => (i < args.count ? [args.at(i)] : []));
     const names = keys.length === 0 ? [undefined] : keys.map((key) => rowNameOf(client.database, key, 0, key.length));
     for (const row of names) {
