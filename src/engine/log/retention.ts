@@ -69,6 +69,12 @@ export interface RetentionOptions {
   live(): readonly WalFile[];
 }
 
+/**
+ * An archiver that keeps up lacks only the last second at a flush. So much is saved on a full disk too, up to this part of
+ * the reserve, because the deletions that follow are what an operator may want to take back.
+ */
+const TAIL_PART = 1 / 16;
+
 export class WalRetention {
   isOn: boolean;
   maxBytes = Infinity;
@@ -138,10 +144,14 @@ export class WalRetention {
     this.#drop(wal);
     const { disk, log, directory, reserveBytes } = this.#options;
     try {
-      const room = Math.min(this.maxBytes - this.savedBytes, disk.freeBytes(directory) - 2 * reserveBytes);
+      const freeBytes = disk.freeBytes(directory);
+      const tailRoom = Math.min(reserveBytes * TAIL_PART - this.savedBytes, freeBytes / 2);
+      const room = Math.min(this.maxBytes - this.savedBytes, Math.max(freeBytes - 2 * reserveBytes, tailRoom));
       if (end - start > room) {
         log.error('dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full', {
           event: 'backup',
+          bytes: end - start,
+          freeBytes,
         });
         this.dropAll();
         // The reader has lost its position, so later files are of no use until it has a new one.

@@ -6,7 +6,7 @@ import { infoCounter } from '../../support/counters.ts';
 import { expectLogErrors } from '../../support/log-errors.ts';
 import { Prng } from '../prng.ts';
 import { engineOf } from './inside-repair.ts';
-import { scenario } from './scenario.ts';
+import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 expectLogErrors(/a compaction failed; will retry.*(?:ENOSPC|no space)/);
@@ -139,6 +139,17 @@ for (const name of ['DEL', 'KV.DELPREFIX', 'FLUSHALL']) {
   });
 }
 
+longScenario('KV.DELPREFIX empties disks that are full of small values', async (seed) => {
+  const disks = await Disks.open(seed, [5, 5, 5]);
+  const { stage } = disks;
+  for (let refusals = 0; refusals < 3; await stage.loop.advance(refusals > 0 ? 6_000 : 20)) {
+    const sets = Array.from({ length: 200 }, () => ['SET', `junk:${disks.count++}`, disks.value(10)]);
+    refusals = NO_ROOM.test(String(await stage.askAll(0, sets))) ? refusals + 1 : 0;
+  }
+  assert.equal(await stage.ask(0, 'KV.DELPREFIX', 'START', 'junk:'), '+OK');
+  await disks.untilEmptied();
+});
+
 scenario('pops and trims go on, and commands that add data are refused at once, whoever calls them', async (seed) => {
   const disks = await Disks.open(seed, [8, 8, 8]);
   const { stage } = disks;
@@ -191,4 +202,15 @@ scenario('a node knows how fast its disk fills', async (seed) => {
   assert.ok(filling > 100_000 && filling < 400_000, `${filling} bytes a second`);
   await disks.stage.loop.advance(70_000);
   assert.ok((await rate()) < 1_000);
+});
+
+scenario('a full disk keeps the end of the WAL for an archiver that is a moment behind', async (seed) => {
+  const disks = await Disks.open(seed, [8]);
+  const engine = engineOf(must(disks.stage.machines[0], 'a machine'));
+  await disks.stage.loop.settle(engine.retention.turn(true));
+  await disks.leave(RESERVE_BYTES / 2);
+  assert.equal(await disks.stage.ask(0, 'DEL', 'kept'), ':1');
+  await disks.stage.loop.settle(engine.flush());
+  assert.ok(engine.retention.savedBytes > 0);
+  assert.deepEqual(disks.stage.violations, []);
 });
