@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: 'a follower of {{ $labels.job }} has gone, or its link is down'
           what_to_do: 'kvorum status names it. Check that it runs, and its masterauth and its log.'
+      - alert: KvorumClockWrong
+        expr: abs(kvorum_clock_offset_seconds) > 0.5 or kvorum_clock_disputed == 1 or kvorum_stamp_ahead_seconds > 7
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'the clock of {{ $labels.instance }} is wrong, or has been'
+          what_to_do: 'Synchronise it with NTP. kvorum status says whether the node still stores writes.'
       - alert: KvorumSlowCommands
         expr: sum by (instance, cmd) (rate(kvorum_slow_commands_seconds_total[5m])) > 0.05
         for: 5m

@@ -3,8 +3,8 @@
  * and reports delays of the event loop to it.
  *
  * Each member gossips a description of itself (`about`): `epoch=<topology epoch> version=<Kvorum version> since=<start
- * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `full=1` while its disk is full, `caps=<digest of its capabilities>`,
- * `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`,
+ * of the process, wall clock in ms>`, then `recovering=1` while it recovers, `full=1` while its disk is full,
+ * `clock=1` while a wrong clock keeps it from voting, `caps=<digest of its capabilities>`, `hold=1` with `preserve-downgrade`, `acl=allkeys` if that is its default of `acl-keyspace-commands`,
  * `claimed=<cluster id>` if another cluster claims it, and its ports (member-ports.ts). Unknown fields are ignored.
  *
  * The durable value `swim-lives` counts the starts of this node, in decimal. A process begins with incarnation starts ×
@@ -49,6 +49,8 @@ export interface About {
   readonly isRecovering?: boolean;
   /** The member's disk has no room for more data. */
   readonly isFull?: boolean;
+  /** The member does not know the time, or its stamps are so far in the future that it refuses all ballots. */
+  readonly hasWrongClock?: boolean;
   /** The digest of the member's capabilities. Undefined if its release does not gossip one. */
   readonly digest?: string;
   /** The member has `preserve-downgrade yes`. */
@@ -249,13 +251,12 @@ export class Membership {
   }
 }
 
-function aboutText(
-  { epoch, version, ports, isRecovering, isFull, digest, isHolding, keepsRedisRule, claimedCluster }: About,
-  sinceMs: number,
-): string {
+function aboutText(about: About, sinceMs: number): string {
+  const { epoch, version, ports, isRecovering, isFull, digest, isHolding, keepsRedisRule, claimedCluster } = about;
   const words = [`epoch=${epoch} version=${version} since=${sinceMs}`];
   if (isRecovering === true) words.push('recovering=1');
   if (isFull === true) words.push('full=1');
+  if (about.hasWrongClock === true) words.push('clock=1');
   if (digest !== undefined) words.push(`caps=${digest}`);
   if (isHolding === true) words.push('hold=1');
   if (keepsRedisRule === true) words.push('acl=allkeys');
@@ -278,6 +279,7 @@ export function aboutOf(text: string): About {
     version: words.get('version') ?? '',
     ...(words.get('recovering') === '1' ? { isRecovering: true } : {}),
     ...(words.get('full') === '1' ? { isFull: true } : {}),
+    ...(words.get('clock') === '1' ? { hasWrongClock: true } : {}),
     ...(words.get('hold') === '1' ? { isHolding: true } : {}),
     ...(words.get('acl') === 'allkeys' ? { keepsRedisRule: true } : {}),
     ...(words.has('claimed') ? { claimedCluster: words.get('claimed') } : {}),

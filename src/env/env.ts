@@ -8,8 +8,13 @@ import type { Jobs } from '../util/jobs.ts';
 import { activity, type CauseKind, type Subject } from '../util/activity.ts';
 
 export interface Clock {
-  /** Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. */
+  /**
+   * Wall clock in milliseconds since 1970, a safe integer. May jump in both directions. Within a node it is the time of
+   * its cluster (cluster/cluster-clock.ts).
+   */
   wallMs(): number;
+  /** Only the clock of a node has it: see `stampMs` below. */
+  stampMs?(wallMs?: number): number;
   /** Microseconds since an arbitrary moment; never decreases. */
   monotonicUs(): number;
 }
@@ -40,6 +45,14 @@ export function sleep(timers: Pick<Timers, 'after'>, ms: number): Promise<void> 
 /** Milliseconds since an arbitrary moment, with fractions; never decreases. */
 export function monotonicMs(clock: Pick<Clock, 'monotonicUs'>): number {
   return clock.monotonicUs() / 1000;
+}
+
+/**
+ * Returns the time that timestamps follow, to which their age is compared. It is ahead of the wall clock after that has
+ * stepped back (docs/design/time.md). Pass `wallMs` if the wall clock has just been read.
+ */
+export function stampMs(clock: Pick<Clock, 'wallMs' | 'stampMs'>, wallMs = clock.wallMs()): number {
+  return clock.stampMs?.(wallMs) ?? wallMs;
 }
 
 /** How late the event loop was during some time. */

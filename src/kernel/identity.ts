@@ -5,7 +5,7 @@
 import type { DurableValues } from '../schema/durable-values.ts';
 import type { Engine } from '../engine/engine.ts';
 import type { Env } from '../env/env.ts';
-import { CLOCK_CEILING, Hlc } from '../keyspace/versions/hlc.ts';
+import { CLOCK_CEILING, Hlc, type StampTime } from '../keyspace/versions/hlc.ts';
 import { actorOf } from '../keyspace/versions/version.ts';
 import { NODE_ID_VALUE } from '../repl/topology/topology-keeper.ts';
 import { EMPTY, textOf, utf8 } from '../util/bytes.ts';
@@ -51,16 +51,22 @@ export function stopClock({ hlc }: Identity, values: DurableValues): Promise<voi
   return values.setValue(CLOCK_STOP, utf8(`${SIGN}${hlc.durableCeiling} ${hlc.newest}`));
 }
 
+/** Returns the clock's ceiling in decimal, or an empty text in a new directory. */
+export function storedCeiling(values: DurableValues): string {
+  return textOf(values.getValue(CLOCK_CEILING) ?? EMPTY);
+}
+
 /** Loads the identity of this node, or creates it in a new directory. */
 export async function identify(
   env: Env,
   values: DurableValues & Pick<Engine, 'setValueNow'>,
   sequenceBefore: number,
+  time?: StampTime,
 ): Promise<Identity> {
   const known = values.getValue(NODE_ID_VALUE);
   const id = known?.length === NODE_ID_BYTES ? known : env.random.bytes(NODE_ID_BYTES);
   if (known === undefined) await values.setValue(NODE_ID_VALUE, id);
-  const ceiling = textOf(values.getValue(CLOCK_CEILING) ?? EMPTY);
+  const ceiling = storedCeiling(values);
   const ceilingBefore = Number(ceiling);
   if (ceiling !== '' && !ceiling.startsWith(SIGN)) await values.setValue(FOREIGN_CEILING, utf8(ceiling));
   const foreignCeiling = Number(textOf(values.getValue(FOREIGN_CEILING) ?? EMPTY));
@@ -68,6 +74,7 @@ export async function identify(
   const stampBefore = stopCeiling === ceiling && stopStamp !== undefined ? Number(stopStamp) : ceilingBefore;
   const hlc = new Hlc({
     wallMs: () => env.clock.wallMs(),
+    time,
     ceiling: ceilingBefore,
     stoppedAt: stampBefore,
     persist: (stamp) => values.setValue(CLOCK_CEILING, utf8(SIGN + stamp)),

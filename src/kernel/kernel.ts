@@ -1,6 +1,7 @@
 /** What a node gives each of its modules (module.ts). docs/design/kernel.md describes how they fit together. */
 
 import type { Bus } from '../cluster/bus.ts';
+import type { ClusterClock } from '../cluster/cluster-clock.ts';
 import type { MemberPorts } from '../cluster/member-ports.ts';
 import type { About, Membership } from '../cluster/membership.ts';
 import type { Peers } from '../cluster/peers.ts';
@@ -23,6 +24,8 @@ import type { Entry } from '../repl/topology/join-message.ts';
 
 export interface Kernel {
   readonly env: Env;
+  /** The same as `env.clock`. */
+  readonly clock: ClusterClock;
   /**
    * The module's own jobs, which its parts also find in `env.jobs`. Those that `create` adds begin once the module has
    * started. All are cancelled, and awaited, when it stops.
@@ -56,7 +59,7 @@ export interface ClusterBase {
   /** The entry that this node wants to have in the topology. */
   readonly entry: Entry;
   readonly boot: Boot;
-  /** The highest ballot that earlier incarnations can have promised. */
+  /** The highest ballot that earlier incarnations can have promised. For lost writes, see wiring/recovery.ts. */
   readonly promisedBefore: Version;
   /** Returns this node's client ports. It calls `mayGuess` for each shard port that was chosen automatically. */
   ports(mayGuess: (port: number) => boolean): MemberPorts;

@@ -15,13 +15,13 @@ import type { LinkShare } from './node-requests.ts';
 /** For these figures the worst node counts. The others are added up. */
 const HIGHEST: ReadonlySet<keyof LinkFigures> = new Set(['lagMs', 'rttMs', 'comparing']);
 
-export function statusOf(record: CentreRecord, shares: readonly LinkShare[], wallMs: number): CentreStatus {
+export function statusOf(record: CentreRecord, shares: readonly LinkShare[], stampMs: number): CentreStatus {
   const { garbage } = record.progress;
   const sharesOf = ({ id }: Peer): LinkShare[] => shares.filter(({ peer }) => peer === id);
   return {
     name: record.name,
     id: idText(record.id),
-    floorAgeMs: garbage === 0 ? undefined : Math.max(0, wallMs - msOfStamp(garbage)),
+    floorAgeMs: garbage === 0 ? undefined : Math.max(0, stampMs - msOfStamp(garbage)),
     holders: record.holders,
     links: record.peers.map((peer) => linkOf(peer, sharesOf(peer))).toSorted((a, b) => (a.name < b.name ? -1 : 1)),
   };

@@ -5,7 +5,7 @@ import { CommandError } from '../commands/errors.ts';
 import { formatHostPort, type HostPort } from '../config/cluster-options.ts';
 import { isCommandFailure } from '../dispatch/command-failure.ts';
 import { syncStore } from '../engine/store.ts';
-import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity } from '../env/env.ts';
+import { messageOf, monotonicMs, sleep, type Timer, type TlsIdentity, stampMs } from '../env/env.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import { type CentreId, CENTRE_LOADER } from '../keyspace/rows/centre.ts';
 import type { KeyspaceState } from '../keyspace/rows/keyspace-state.ts';
@@ -236,7 +236,7 @@ export class Links implements LinkControl {
 
   private statusFrom(shares: readonly LinkShare[]): CentreStatus | undefined {
     const { records, server } = this.deps;
-    return records.known && statusOf(records.known, shares, server.env.clock.wallMs());
+    return records.known && statusOf(records.known, shares, stampMs(server.env.clock));
   }
 
   private shares(): LinkShare[] {

@@ -12,7 +12,7 @@
  */
 
 import { isStorageError } from '../engine/engine-error.ts';
-import { type Timer, tickEnd } from '../env/env.ts';
+import { type Timer, tickEnd, stampMs } from '../env/env.ts';
 import { WHOLE } from '../keyspace/linked/link-header.ts';
 import { readUnsentKey } from '../keyspace/linked/link-index.ts';
 import type { CentreId } from '../keyspace/rows/centre.ts';
@@ -88,7 +88,7 @@ export class Sender {
     if (this.unsentRows === 0) return 0;
     const stamps = [this.backlogSince, ...this.inFlight.values(), ...this.due.values()];
     const oldest = minOf(stamps.filter((since) => since > WHOLE));
-    return oldest === Infinity ? 0 : Math.max(0, this.deps.server.env.clock.wallMs() - msOfStamp(oldest));
+    return oldest === Infinity ? 0 : Math.max(0, stampMs(this.deps.server.env.clock) - msOfStamp(oldest));
   }
 
   marked(row: RowName, since: number): void {

@@ -4,6 +4,7 @@
  * the record is judged against the record that it finds.
  */
 
+import { stampMs } from '../env/env.ts';
 import { slotOfRow } from '../keyspace/rows/row-name.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import { syncStore } from '../engine/store.ts';
@@ -48,7 +49,7 @@ export class WatermarkPoll {
     const { server, site, records, greetings } = this.deps;
     const { epoch } = site;
     const nodes = site.nodes();
-    const fence = fenceFor(base, (server.env.clock.wallMs() - MARGIN_MS) * STAMPS_PER_MS);
+    const fence = fenceFor(base, (stampMs(server.env.clock) - MARGIN_MS) * STAMPS_PER_MS);
     const answers = await Promise.all(nodes.map((node) => this.ask(node, base, epoch, fence)));
     const reports = answers.filter((report) => report !== undefined);
     const silent = nodes.filter((_, i) => answers[i] === undefined);

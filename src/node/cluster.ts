@@ -5,6 +5,7 @@ import { Bus } from '../cluster/bus.ts';
 import { OWN_DIGEST } from '../schema/capabilities.ts';
 import { aclDefaultIn } from '../keyspace/rows/acl-default.ts';
 import { Membership } from '../cluster/membership.ts';
+import { FAR_AHEAD_MS } from '../cluster/time-core.ts';
 import { formatHostPort } from '../config/cluster-options.ts';
 import type { Timer, TlsIdentity } from '../env/env.ts';
 import { listenOnAll } from '../kernel/binding.ts';
@@ -114,7 +115,7 @@ export class NodeCluster {
    * all handlers in the same tick. Rejects with an error for the operator.
    */
   async open(): Promise<ClusterBase> {
-    const { env, engine, identity, server, hooks, boot, listeners } = this.options;
+    const { env, clock, engine, identity, server, hooks, boot, listeners } = this.options;
     const { address, entry, bus, keeper, lostMembers } = this;
     const former = formerAddress(engine, identity.nodeId, address);
     if (former !== undefined) await callFormer(bus, env, former);
@@ -134,14 +135,13 @@ export class NodeCluster {
         version: server.version,
         digest: OWN_DIGEST,
         isFull: engine.isFull,
+        hasWrongClock: clock.standing === 'disputed' || (clock.isCurrent && identity.hlc.aheadMs > FAR_AHEAD_MS),
         isHolding: server.keyspace.features.isHeld,
         keepsRedisRule: aclDefaultIn(engine) === 'allkeys',
         ...(description.provider?.() ?? { isRecovering: boot.mayHaveLostWrites, ports: ports(() => true) }),
       }),
     });
     this.membership = membership;
-    // A restored snapshot has an older clock ceiling than the lost incarnation had, so use the present time in that
-    // case.
     const promisedBefore = ceilingVersion(boot.mayHaveLostWrites ? identity.hlc.newest : identity.stampBefore);
     connectMesh({ identity: identity.nodeId, bus, membership, keeper });
     keeper.load();

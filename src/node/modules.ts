@@ -55,6 +55,7 @@ import { temporaryIndexesModule } from '../search/temporary/module.ts';
 import { shardReachModule } from '../wiring/shard-reach/module.ts';
 import { syncsModule } from '../wiring/syncs.ts';
 import { sharedValuesModule } from '../wiring/shared-values/module.ts';
+import { timeModule } from '../wiring/time/module.ts';
 import { topologyModule } from '../wiring/topology/module.ts';
 import { transferModule } from '../migration/module.ts';
 import { followersModule } from '../migration/psync/module.ts';
@@ -123,4 +124,5 @@ export const MODULES: readonly Module[] = [
   memoryModule,
   healingModule,
   healthModule,
+  timeModule,
 ];

@@ -3,6 +3,7 @@
  * started. See docs/design/kernel.md.
  */
 
+import { ClusterClock } from '../cluster/cluster-clock.ts';
 import { nameMessageCauses } from '../cluster/message-causes.ts';
 import { Peers } from '../cluster/peers.ts';
 import type { LoopDelay } from '../env/env.ts';
@@ -14,7 +15,6 @@ import type { Module } from '../kernel/module.ts';
 import { archiveModule } from '../features/archive/module.ts';
 import { handoffModule } from '../wiring/handoff.ts';
 import { hasRows } from '../wiring/topology/own-rows.ts';
-import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import type { RespServer } from '../resp/server.ts';
 import type { Client } from '../dispatch/client.ts';
 import { Dispatcher } from '../dispatch/dispatch.ts';
@@ -32,7 +32,14 @@ import { applyMemoryPlan } from './memory.ts';
 import { mergeUndelivered } from './merge-undelivered.ts';
 import { methodTable } from './method-table.ts';
 import { MODULES } from './modules.ts';
-import { type StorageOptions, type NodeStorage, openStorage, loadKeyspace, REPLICATION } from './storage.ts';
+import {
+  type StorageOptions,
+  type NodeStorage,
+  openStorage,
+  loadKeyspace,
+  REPLICATION,
+  startsAlone,
+} from './storage.ts';
 import { takeOverUsers } from './users.ts';
 import { JobGroup, Scheduler } from '../background/scheduler.ts';
 import { replicaEndpointModule } from '../wiring/replica-endpoint.ts';
@@ -70,9 +77,10 @@ export class Node {
 
   /** Opens the data and serves clients. Rejects with an error for the operator. */
   static async start(given: NodeOptions): Promise<Node> {
-    const events = new EventFeed(given.env);
-    const options = { ...given, env: { ...given.env, log: events } };
-    const storage = await openStorage(options);
+    const clock = new ClusterClock(given.env.clock);
+    const events = new EventFeed({ ...given.env, clock });
+    const options = { ...given, env: { ...given.env, clock, log: events } };
+    const storage = await openStorage(options, clock);
     let node: Node | undefined;
     try {
       node = new Node(options, storage);
@@ -128,14 +136,14 @@ export class Node {
   private async open(events: EventFeed): Promise<void> {
     const { server, dispatcher, modules, jobs, scheduler } = this;
     const { env, config, hooks } = server;
-    const { engine, state, identity } = this.storage;
+    const { engine, state, identity, clock } = this.storage;
     await loadKeyspace(this.storage, server, modules);
-    // Data that belongs to a cluster is served as part of it, whatever the configuration says.
-    const isOwn = config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
+    const isOwn = startsAlone(config, engine);
     if (isOwn) await mergeUndelivered(server, engine, state);
     await takeOverUsers(server, isOwn);
     const local = {
       env,
+      clock,
       jobs,
       scheduler,
       config,

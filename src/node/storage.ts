@@ -1,6 +1,7 @@
 /** Opens a node's engine and keyspace. */
 
 import { resolve } from 'node:path';
+import type { ClusterClock } from '../cluster/cluster-clock.ts';
 import type { Config } from '../config/config.ts';
 import { planMemory, MAX_MEMTABLE_BYTES } from '../config/memory-budget.ts';
 import type { EngineError } from '../engine/engine-error.ts';
@@ -9,7 +10,7 @@ import { type ManifestStore, FEATURES_VALUE } from '../engine/manifest/manifest.
 import { type EngineOptions, RESERVED_MEMTABLES } from '../engine/options.ts';
 import { defaultTableFormat } from '../engine/table/writer.ts';
 import type { Env } from '../env/env.ts';
-import { type Identity, identify } from '../kernel/identity.ts';
+import { type Identity, identify, storedCeiling } from '../kernel/identity.ts';
 import type { ModuleSet } from '../kernel/module-set.ts';
 import { ACL_DEFAULT, aclDefaultIn, inferAclDefault } from '../keyspace/rows/acl-default.ts';
 import { Features } from '../keyspace/rows/features.ts';
@@ -18,7 +19,7 @@ import { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { removeRowsWithLostValues } from '../keyspace/rows/lost-values.ts';
 import { recountRows, RECOUNT } from '../keyspace/rows/recount.ts';
 import { rowFilterState } from '../keyspace/rows/row-filter-state.ts';
-import { CLOCK_CEILING } from '../keyspace/versions/hlc.ts';
+import { CLOCK_CEILING, msOfStamp } from '../keyspace/versions/hlc.ts';
 import { RESTORED_POLICIES } from '../repl/topology/topology-join.ts';
 import { TOPOLOGY_KNOWN } from '../repl/topology/topology-keeper.ts';
 import type { Machine } from '../dispatch/machine.ts';
@@ -55,10 +56,11 @@ export interface NodeStorage {
   readonly state: KeyspaceState;
   readonly identity: Identity;
   readonly keyspace: Keyspace;
+  readonly clock: ClusterClock;
 }
 
 /** Rejects with an error for the operator. */
-export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
+export async function openStorage(options: StorageOptions, clock: ClusterClock): Promise<NodeStorage> {
   const { env, config } = options;
   const directory = resolve(config.get('dir'));
   const state = new KeyspaceState();
@@ -86,7 +88,11 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
     state.countsAll = engine.getValue(TOPOLOGY_KNOWN) === undefined;
     if (aclDefaultIn(engine) === undefined)
       await engine.setValue(ACL_DEFAULT, utf8(inferAclDefault(engine, env.disk, directory)));
-    const identity = await identify(env, engine, sequenceBefore);
+    const isAlone = startsAlone(config, engine);
+    if (!isAlone) clock.distrust(msOfStamp(Number(storedCeiling(engine))));
+    const identity = await identify(env, engine, sequenceBefore, clock);
+    clock.onJump.listen(() => identity.hlc.jumped());
+    if (isAlone) clock.catchUpWith(msOfStamp(identity.hlc.newest));
     const pieceBytes = config.get('string-piece-size');
     const keyspace = new Keyspace({
       store: engine,
@@ -98,11 +104,16 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
       timers: env.timers,
       pieceSizes: { pieceBytes, wholeBytes: Math.max(pieceBytes, config.get('string-max-whole-size')) },
     });
-    return { engine, state, identity, keyspace };
+    return { engine, state, identity, keyspace, clock };
   } catch (error) {
     await engine.close();
     throw error;
   }
+}
+
+/** Data that belongs to a cluster is served as part of it, whatever the configuration says. */
+export function startsAlone(config: Config, engine: Engine): boolean {
+  return config.get('join').length === 0 && engine.getValue(TOPOLOGY_KNOWN) === undefined;
 }
 
 /** Loads what is derived from the rows, and counts the rows again if a repair has lost records. */

@@ -1,6 +1,6 @@
 /** Builds the parts that run commands in a cluster, and has what they share. Commands arrive through cluster-router.ts. */
 
-import { sleep } from '../env/env.ts';
+import { sleep, stampMs } from '../env/env.ts';
 import { latin1 } from '../util/bytes.ts';
 import type { Policy } from '../schema/policy.ts';
 import type { ClusterView } from '../cluster/cluster-view.ts';
@@ -179,7 +179,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const { clock, timers } = server.env;
     this.systemChanges = new SystemChanges({
       nowMs: () => coordinator.nowMs(),
-      wallMs: () => clock.wallMs(),
+      stampMs: () => stampMs(clock),
       sleep: (ms) => sleep(timers, ms),
       libraries: () => this.systemRows.libraries(),
       known: () => this.systemRows.known,

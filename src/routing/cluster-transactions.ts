@@ -9,7 +9,7 @@ import type { RequestWaits } from '../dispatch/observe/request-waits.ts';
 import type { ClusterView } from '../cluster/cluster-view.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
-import { sleep, type Env } from '../env/env.ts';
+import { sleep, type Env, stampMs } from '../env/env.ts';
 import { type Coordinator, type ReadOutcome, ROW_LOCKS } from '../repl/coordinator/coordinator.ts';
 import type { Forwarder } from '../repl/forwarding/forward.ts';
 import type { ElementsSent } from '../repl/coordinator/row-tasks.ts';
@@ -164,6 +164,10 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   wallMs(): number {
     return this.env.clock.wallMs();
+  }
+
+  stampMs(): number {
+    return stampMs(this.env.clock);
   }
 
   random(): number {

@@ -14,23 +14,23 @@ import type { RowLock } from '../keyspace/state/row-lock.ts';
 import { memberWithActor } from '../repl/register/actors.ts';
 import { yieldsWhenLate } from '../repl/transactions/lock-lifetime.ts';
 import type { Holders } from '../repl/transactions/lock-waiters.ts';
-import type { Clock } from '../env/env.ts';
+import { type Clock, stampMs } from '../env/env.ts';
 
 export class LockHolders implements Holders {
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'probe'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
-  private readonly clock: Pick<Clock, 'wallMs'>;
-  /** The wall-clock time at which each node last became reachable, keyed by the node id that its versions carry. */
+  private readonly clock: Pick<Clock, 'wallMs' | 'stampMs'>;
+  /** The stamp time at which each node last became reachable, keyed by the node id that its versions carry. */
   private readonly reachedMs = new Map<number, number>();
 
-  constructor(view: LockHolders['view'], own: LockHolders['own'], clock: Pick<Clock, 'wallMs'>) {
+  constructor(view: LockHolders['view'], own: LockHolders['own'], clock: Pick<Clock, 'wallMs' | 'stampMs'>) {
     this.clock = clock;
     this.view = view;
     this.own = own;
   }
 
-  reached(name: NodeName, wallMs: number): void {
-    this.reachedMs.set(actorOf(name), wallMs);
+  reached(name: NodeName, atMs: number): void {
+    this.reachedMs.set(actorOf(name), atMs);
   }
 
   /** Returns the member that runs the lock's transaction, or undefined if that node is no longer a member. */
@@ -51,7 +51,7 @@ export class LockHolders implements Holders {
   }
 
   ageMs({ id }: RowLock): number {
-    return this.clock.wallMs() - msOfStamp(id.stamp);
+    return stampMs(this.clock) - msOfStamp(id.stamp);
   }
 
   probe(lock: RowLock): void {

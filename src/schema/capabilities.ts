@@ -114,6 +114,8 @@ const FIRST_RELEASE = {
   'list-gaps': 'next',
   /** Takes commands in the compact form, and returns their effects with their replies: routing/codecs/run-codec.ts. */
   effects: 'next',
+  /** Answers TIME, and accepts stamps by the cluster's time: cluster/time-rounds.ts. */
+  'cluster-time': 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

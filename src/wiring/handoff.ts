@@ -3,6 +3,7 @@
  * It also records the writes that lose on delivery, and stops taking more before the node is removed.
  */
 
+import { stampMs } from '../env/env.ts';
 import { priority } from '../cluster/frame.ts';
 import type { ClusterKernel } from '../kernel/kernel.ts';
 import { defineClusterModule } from '../kernel/module.ts';
@@ -106,6 +107,7 @@ function newConflicts({ env, peers, bus, keeper }: ClusterKernel, coordinator: C
     actor: coordinator.actor,
     ledger,
     wallMs: () => env.clock.wallMs(),
+    stampMs: () => stampMs(env.clock),
     send: (to, hint, answered) => coordinator.deliverHint(to, hint, answered),
     stateAt: (member, row) =>
       new Promise((resolve) => {

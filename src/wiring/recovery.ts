@@ -1,7 +1,9 @@
 /** Fetches from the other replicas what this node has lost to a crash or a damaged SSTable (repl/recovery/). */
 
+import { stampMs } from '../env/env.ts';
 import type { ClusterKernel } from '../kernel/kernel.ts';
 import { defineClusterModule } from '../kernel/module.ts';
+import { STAMPS_PER_MS } from '../keyspace/versions/hlc.ts';
 import { ceilingVersion } from '../keyspace/versions/version.ts';
 import { DamagedTables } from '../repl/recovery/damaged-tables.ts';
 import { SlotRecovery } from '../repl/recovery/slot-recovery.ts';
@@ -13,10 +15,17 @@ import { purgeModule } from './purge/module.ts';
 import { repairModule } from './repair.ts';
 import { replicaModule } from './replica.ts';
 import { rollbackModule } from './rollback/module.ts';
+import { topologyModule } from './topology/module.ts';
 
 export const recoveryModule = defineClusterModule({
   name: 'recovery',
-  needs: { replica: replicaModule, rollback: rollbackModule, repair: repairModule, purge: purgeModule },
+  needs: {
+    replica: replicaModule,
+    rollback: rollbackModule,
+    repair: repairModule,
+    purge: purgeModule,
+    topology: topologyModule,
+  },
   create(kernel, needs) {
     const { env, engine: store, state, identity, server, peers, keeper: view, boot, promisedBefore } = kernel;
     const { replica } = needs.replica;
@@ -26,6 +35,7 @@ export const recoveryModule = defineClusterModule({
       peers,
       replica,
       promisedBefore,
+      knowsTime: () => kernel.clock.isKnown,
       hasLostRecords: boot.hasLostRecords,
       isExcused: (member) => needs.rollback.check.isExcused(member),
       complete: (slots) => damage.count(slots),
@@ -37,11 +47,24 @@ export const recoveryModule = defineClusterModule({
         });
       },
     });
+    let hasRecovered = false;
+    let isBounded = !boot.mayHaveLostWrites;
     const recover = (slots: readonly number[]): void => {
       replica.recall.markRecovering(slots);
       recovery.lost(slots, ceilingVersion(identity.hlc.newest));
       void recovery.run();
     };
+    // A restored snapshot has an older clock ceiling than the lost incarnation had, so only the present time bounds that
+    // incarnation's promises. The stamps jump to it once the node knows it.
+    kernel.clock.onJump.listen(() => {
+      if (isBounded) return;
+      isBounded = hasRecovered && kernel.clock.isCurrent;
+      const present = ceilingVersion(Math.max(identity.hlc.newest, stampMs(env.clock) * STAMPS_PER_MS));
+      identity.hlc.observe(present.stamp);
+      replica.promises.raiseAll(present);
+      needs.topology.voter.promise(present);
+      recovery.lost([], present);
+    });
     watchUnwritableEntries({ env, view, replica, recover });
     const damage = new DamagedTables({
       env,
@@ -61,7 +84,7 @@ export const recoveryModule = defineClusterModule({
     return {
       recovery,
       damage,
-      recoverLostWrites: () => recoverLostWrites(kernel, replica, recovery),
+      recoverLostWrites: () => recoverLostWrites(kernel, replica, recovery).then(() => (hasRecovered = true)),
       stop: () => recovery.close(),
     };
   },

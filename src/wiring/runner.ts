@@ -1,5 +1,6 @@
 /** Runs commands on replicated rows (routing/), for this node's clients and for the nodes that forward them. */
 
+import { stampMs } from '../env/env.ts';
 import { defineClusterModule } from '../kernel/module.ts';
 import { FORWARD } from '../repl/forwarding/forward.ts';
 import { spreadTopology } from '../repl/topology/topology-spread.ts';
@@ -58,7 +59,7 @@ export const runnerModule = defineClusterModule({
     });
     const { forwardServer, transactions } = runner;
     bus.onHealth((name, isHealthy) => {
-      if (isHealthy) transactions.holders.reached(name, env.clock.wallMs());
+      if (isHealthy) transactions.holders.reached(name, stampMs(env.clock));
     });
     peers.serveBytes(FORWARD, forwardServer.serve);
     bus.onBatch(FORWARD.number, (arrival, batch) => {

@@ -31,6 +31,7 @@ const WATCHED = [
   'KvorumArchiveGap',
   'KvorumArchiveLostFiles',
   'KvorumFollowerGone',
+  'KvorumClockWrong',
 ];
 
 function disk(free: string, dataBytes: number): Record<string, string> {
@@ -51,6 +52,13 @@ const CASES: readonly Case[] = [
     at: '15m',
     firing: ['KvorumFollowerGone'],
   },
+  {
+    name: 'a slow clock',
+    series: { kvorum_clock_offset_seconds: '0x5 -600x20' },
+    at: '15m',
+    firing: ['KvorumClockWrong'],
+  },
+  { name: 'a clock within the limit', series: { kvorum_clock_offset_seconds: '0.3x20' }, at: '15m', firing: [] },
   { name: 'less than 1 GiB', series: disk(`${GIB / 2}x120`, GIB), at: '90m', firing: ['KvorumDiskLow'] },
   {
     name: 'less than a quarter of the data',

@@ -18,7 +18,7 @@ async function loadWhatExists(ageMs: number, isShard: boolean): Promise<Reply> {
   const libraries = { codes: [utf8(LIBRARY)], stamp: (ASKED_MS - ageMs) * STAMPS_PER_MS };
   const changes = new SystemChanges({
     nowMs: () => 50,
-    wallMs: () => ASKED_MS,
+    stampMs: () => ASKED_MS,
     sleep: () => Promise.resolve(),
     libraries: () => Promise.resolve(libraries),
     known: () => undefined,
@@ -44,7 +44,7 @@ void test('a library that was deleted may be loaded at one master after the othe
   let stamp = 1;
   const changes = new SystemChanges({
     nowMs: () => 50,
-    wallMs: () => ASKED_MS,
+    stampMs: () => ASKED_MS,
     sleep: () => Promise.resolve(),
     libraries: () => Promise.resolve({ codes, stamp }),
     known: () => ({ stamp, learnedMs: 40 }),

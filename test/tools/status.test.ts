@@ -531,3 +531,24 @@ test('it does not advise to replace a member by a node that has keys', () => {
   assert.match(remedyFor(0) ?? '', /kvorum cluster replace/);
   assert.match(remedyFor(5) ?? '', /old disk.*empty dir/);
 });
+
+void test('wrong clocks are named, also those of nodes that follow their own', () => {
+  const at = (ms: number): Record<string, string> => ({ server_time_usec: String((NOW_MS + ms) * 1000) });
+  const ofNodes = (...infos: Record<string, string>[]): ReturnType<typeof found> =>
+    found(cluster(infos.map((info, i) => node(`10.0.0.${i + 1}:6379`, info))));
+  assert.deepEqual(ofNodes({ clock_offset_ms: '400' }, { clock_offset_ms: '-600000' }, { stamp_ahead_ms: '6000' }), {
+    problems: ["the clock of 10.0.0.2:6379 is 10 minutes behind the cluster's time"],
+    notices: [],
+  });
+  assert.deepEqual(ofNodes({ stamp_ahead_ms: '10800000' }, { stamp_lead_ms: '1500' }, {}), {
+    problems: ['10.0.0.1:6379 stores no writes, because a wrong clock has put its timestamps 3 hours into the future'],
+    notices: ['timestamps are 1.5 seconds ahead of the time, because a clock has gone back'],
+  });
+  assert.deepEqual(ofNodes(at(0), at(3_000), at(60_000)).problems, [
+    'the clock of 10.0.0.3:6379 is 60 seconds ahead of that of 10.0.0.1:6379',
+  ]);
+  assert.match(
+    ofNodes({ clock_state: 'disputed' }, {}, {}).problems.join(),
+    /^10\.0\.0\.1:6379 refuses clients: its clock/,
+  );
+});

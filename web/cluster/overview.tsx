@@ -32,7 +32,7 @@ export function Overview(): VNode {
           <div class="beside nodes-first">
             <RingCard cluster={cluster} />
             <Card title="Nodes">
-              <Table columns={NODE_COLUMNS} rows={cluster.nodes} />
+              <Table columns={nodeColumns(cluster.nodes)} rows={cluster.nodes} />
             </Card>
           </div>
           <Failures cluster={cluster} />
@@ -122,6 +122,18 @@ const NODE_COLUMNS: readonly Column<Node>[] = [
   figureColumn('Disk used', ({ load }) => load?.diskBytes, sizeText),
   figureColumn('Disk free', ({ info }) => numberOf(info, 'disk_free_bytes'), sizeText),
 ];
+
+const CLOCK_COLUMN = figureColumn(
+  'Clock',
+  (node) => numberOf(node.info, 'clock_offset_ms'),
+  (ms) => `${ms > 0 ? '+' : ''}${(ms / 1000).toFixed(1)} s`,
+);
+
+/** The offsets of the clocks take a column only while there is one. */
+function nodeColumns(nodes: readonly Node[]): readonly Column<Node>[] {
+  const hasOffset = nodes.some(({ info }) => Math.abs(numberOf(info, 'clock_offset_ms')) >= 100);
+  return hasOffset ? [...NODE_COLUMNS, CLOCK_COLUMN] : NODE_COLUMNS;
+}
 
 const CHARTS: readonly { title: string; figure: keyof Load; format(value: number): string }[] = [
   { title: 'Commands a second', figure: 'commands', format: compactText },

@@ -1,5 +1,6 @@
 /** Reads the change logs of all members from a place on, and notices if entries after that place have been lost. */
 
+import { stampMs } from '../../env/env.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { Peers } from '../../cluster/peers.ts';
 import { CommandError } from '../../commands/errors.ts';
@@ -68,7 +69,7 @@ export class LogReader {
   /** Returns the place at the ends of the logs. */
   async start(): Promise<LogPlace> {
     const roster = this.roster();
-    const earliest = (this.deps.server.env.clock.wallMs() - MAX_AHEAD_MS) * STAMPS_PER_MS;
+    const earliest = (stampMs(this.deps.server.env.clock) - MAX_AHEAD_MS) * STAMPS_PER_MS;
     const ends = await this.read(roster, [], () => NEVER, 0);
     return {
       origin: roster.origins[0],

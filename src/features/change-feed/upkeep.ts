@@ -1,5 +1,6 @@
 /** Keeps this node's change log in step with the policies and its limits. It sets no timer while the feed is off. */
 
+import { stampMs } from '../../env/env.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -65,7 +66,7 @@ export class Upkeep {
   }
 
   get windowSeconds(): number {
-    const nowMs = this.deps.server.env.clock.wallMs();
+    const nowMs = stampMs(this.deps.server.env.clock);
     return this.oldest === undefined ? 0 : Math.max(0, Math.floor((nowMs - msOfStamp(this.oldest.position)) / 1000));
   }
 
@@ -142,7 +143,7 @@ export class Upkeep {
   private async trim(): Promise<void> {
     const { changeLog } = this.deps;
     const { config, env } = this.deps.server;
-    const now = env.clock.wallMs() * STAMPS_PER_MS;
+    const now = stampMs(env.clock) * STAMPS_PER_MS;
     const maxAge = config.get('changes-retention') * 1000 * STAMPS_PER_MS;
     changeLog.copiesSince = now - maxAge;
     const { endOffset } = changeLog;
@@ -166,7 +167,7 @@ export class Upkeep {
       cluster?.keeper.isShared !== true
     )
       return;
-    const nowMs = server.env.clock.wallMs();
+    const nowMs = stampMs(server.env.clock);
     for (const [row, lock] of this.locks()) {
       if (lock.deadlineMs + LOCK_PATIENCE_MS < nowMs) coordinator.endLock(row, lock);
     }

@@ -8,7 +8,7 @@ import { enableFeature } from '../../commands/features.ts';
 import { FIRST_KEY, bareRowAt } from '../../commands/key-row.ts';
 import { MapReply, OK, type Reply } from '../../commands/reply.ts';
 import type { View } from '../../keyspace/rows/view.ts';
-import { type Hlc, msOfStamp } from '../../keyspace/versions/hlc.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { forbiddenPrefix } from '../../dispatch/acl/key-access.ts';
 import type { SharedValue } from '../../dispatch/shared/shared-value.ts';
 import type { ServerCommand, ServerContext } from '../../admin/server-command.ts';
@@ -143,7 +143,7 @@ async function status(list: List, { client, server }: ServerContext): Promise<Re
           ['state', deletion.state],
           ['deleted', deletion.deleted],
           ['percent', percentOf(deletion) ?? null],
-          ['time', msOfStamp(deletion.cutoff)],
+          ['time', server.keyspace.hlc.wallMsOf(deletion.cutoff)],
           ['error', deletion.error],
         ]),
     );

@@ -6,7 +6,7 @@
 import { latin1 } from '../../util/bytes.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import type { Config } from '../../config/config.ts';
-import { type Env, monotonicMs, tickEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, tickEnd, stampMs } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { sizeOfRow } from '../../keyspace/rows/row-sizes.ts';
 import type { Evictable } from './evictable.ts';
@@ -118,7 +118,7 @@ export class Evictor {
     const { sampler, inFlight } = this;
     const ranking = rankingOf(config.get('maxmemory-policy'));
     if (ranking === undefined) return;
-    const inputs = { uses, env, wallMs: env.clock.wallMs() };
+    const inputs = { uses, env, stampMs: stampMs(env.clock) };
     const beganAtMs = monotonicMs(env.clock);
     const candidates: Candidate[] = [];
     await sampler.sample(SAMPLE_ROWS, (key, head) => {

@@ -9,7 +9,7 @@ import type { Reply } from '../../commands/reply.ts';
 import { keyIndexes } from '../../commands/table.ts';
 import { slotOf } from '../../schema/slot.ts';
 import type { Config } from '../../config/config.ts';
-import { type Env, monotonicMs } from '../../env/env.ts';
+import { type Env, monotonicMs, stampMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import type { UsingClient, UseCounter } from '../../dispatch/eviction-control.ts';
@@ -87,15 +87,19 @@ export class UseTracker implements UseCounter {
     const { table } = this;
     if (table?.settings.isLfu !== true) return undefined;
     // Only eviction needs to spare a new key. Otherwise a key that is not in the table shows 0.
-    const writtenAgo = this.isEvicting ? ageMs(row, wallMs) : Number.MAX_SAFE_INTEGER;
+    const writtenAgo = this.isEvicting ? ageMs(row, stampMs(this.env.clock, wallMs)) : Number.MAX_SAFE_INTEGER;
     return table.frequency(hashOfHead(row.head, 0, row.headLength), writtenAgo, monotonicMs(this.env.clock));
   }
 
   idleMsOf(row: Row, wallMs: number): number | undefined {
     const { table } = this;
-    if (table === undefined || !this.isEvicting) return ageMs(row, wallMs);
+    if (table === undefined || !this.isEvicting) return ageMs(row, stampMs(this.env.clock, wallMs));
     if (table.settings.isLfu) return undefined;
-    return table.idleMs(hashOfHead(row.head, 0, row.headLength), ageMs(row, wallMs), monotonicMs(this.env.clock));
+    return table.idleMs(
+      hashOfHead(row.head, 0, row.headLength),
+      ageMs(row, stampMs(this.env.clock, wallMs)),
+      monotonicMs(this.env.clock),
+    );
   }
 }
 
@@ -107,6 +111,6 @@ function isMiss({ name }: CommandRow, reply: Reply, i: number): boolean {
   return name === 'mget' ? Array.isArray(reply) && reply[i - 1] === null : name === 'get' && reply === null;
 }
 
-function ageMs(row: Row, wallMs: number): number {
-  return row.dirty ? 0 : Math.max(0, writtenAgoMs(row.before, wallMs));
+function ageMs(row: Row, nowMs: number): number {
+  return row.dirty ? 0 : Math.max(0, writtenAgoMs(row.before, nowMs));
 }

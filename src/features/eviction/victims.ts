@@ -25,20 +25,20 @@ export interface RankInputs {
   readonly uses: KeyUses;
   /** The clock is read for each row, because keys are used while a sample is taken. */
   readonly env: Pick<Env, 'clock' | 'random'>;
-  readonly wallMs: number;
+  readonly stampMs: number;
 }
 
 export type Ranking = (head: Head, hash: number, inputs: RankInputs) => number;
 
 const RANKINGS: Readonly<Record<string, Ranking>> = {
-  lru: (head, hash, { uses, env, wallMs }) => uses.idleMs(hash, writtenAgoMs(head, wallMs), monotonicMs(env.clock)),
-  lfu(head, hash, { uses, env, wallMs }) {
+  lru: (head, hash, { uses, env, stampMs }) => uses.idleMs(hash, writtenAgoMs(head, stampMs), monotonicMs(env.clock)),
+  lfu(head, hash, { uses, env, stampMs }) {
     const nowMs = monotonicMs(env.clock);
-    const agoMs = writtenAgoMs(head, wallMs);
+    const agoMs = writtenAgoMs(head, stampMs);
     return lfuRank(uses.frequency(hash, agoMs, nowMs), uses.idleMs(hash, agoMs, nowMs));
   },
-  lrm: (head, _hash, { wallMs }) => writtenAgoMs(head, wallMs),
-  ttl: (head, _hash, { wallMs }) => wallMs - head.expiresAtMs,
+  lrm: (head, _hash, { stampMs }) => writtenAgoMs(head, stampMs),
+  ttl: (head, _hash, { stampMs }) => stampMs - head.expiresAtMs,
   random: (_head, _hash, { env }) => env.random.next(),
 };
 
@@ -52,8 +52,8 @@ export function ranksByUse(policy: string): boolean {
   return policy.endsWith('-lru') || policy.endsWith('-lfu');
 }
 
-export function writtenAgoMs({ modifiedStamp }: Head, wallMs: number): number {
-  return wallMs - msOfStamp(modifiedStamp);
+export function writtenAgoMs({ modifiedStamp }: Head, stampMs: number): number {
+  return stampMs - msOfStamp(modifiedStamp);
 }
 
 /** The number of earlier samples with which a sample is compared. */

@@ -13,6 +13,7 @@ import { archiveModule } from '../archive/module.ts';
 import { memberModule } from '../../wiring/member/module.ts';
 import { replicaModule } from '../../wiring/replica.ts';
 import { runnerModule } from '../../wiring/runner.ts';
+import { timeModule } from '../../wiring/time/module.ts';
 import { beginOutage, lastUnplannedGapMs, type Outage } from './planned-gap.ts';
 
 /** The durable value with the last `Outage`, as JSON. It is empty or absent if there is none. */
@@ -20,7 +21,13 @@ const OUTAGE_VALUE = 'restore-outage';
 
 export const restoreModule = defineClusterModule({
   name: 'restore',
-  needs: { archive: archiveModule, member: memberModule, replica: replicaModule, runner: runnerModule },
+  needs: {
+    archive: archiveModule,
+    member: memberModule,
+    replica: replicaModule,
+    runner: runnerModule,
+    time: timeModule,
+  },
   create({ env, engine, identity, server, hooks, keeper: view }, needs) {
     const { replica } = needs.replica;
     const { systemRows } = needs.runner.runner;
@@ -44,6 +51,7 @@ export const restoreModule = defineClusterModule({
       env,
       keyspace,
       hlc: identity.hlc,
+      require: (stamp) => needs.time.require(stamp),
       values: engine,
       view,
       replica,

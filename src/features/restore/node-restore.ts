@@ -28,9 +28,9 @@ import { SLOT_COUNT } from '../../schema/slot.ts';
 import { NOT_JOINED } from '../../commands/errors-cluster.ts';
 import { CommandError } from '../../commands/errors.ts';
 import { syncStore } from '../../engine/store.ts';
-import { type Env, sleep } from '../../env/env.ts';
+import { type Env, sleep, monotonicMs } from '../../env/env.ts';
 import type { Keyspace } from '../../keyspace/rows/keyspace.ts';
-import { type Hlc, msOfStamp } from '../../keyspace/versions/hlc.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import type { Version } from '../../keyspace/versions/version.ts';
 import { PartLoader } from '../../repl/moves/part-loader.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
@@ -41,8 +41,11 @@ import { WritePace } from '../../dispatch/write-pace.ts';
 /** The name of the durable value with the `RestoreRecord`, as JSON. It is empty or absent on an idle node. */
 const RESTORE_VALUE = 'restore';
 
-/** The clock of a node runs ahead by up to six seconds after a restart. A larger difference is a wrong clock. */
+/** The clock of a node runs ahead by up to six seconds after a restart. A larger difference takes a lead to overcome. */
 const MAX_CLOCK_WAIT_MS = 10_000;
+
+/** How long the members may take to agree on a lead. */
+const LEAD_WAIT_MS = 2_000;
 
 export interface RestoreRecord {
   readonly state: 'loading' | 'restored';
@@ -57,6 +60,8 @@ export interface NodeRestoreOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'log'>;
   readonly keyspace: Keyspace;
   readonly hlc: Hlc;
+  /** Asks the cluster for a lead that takes its stamps past this one. */
+  require(stamp: number): void;
   readonly values: DurableValues;
   readonly view: Pick<ClusterView, 'topology' | 'self'>;
   readonly replica: Pick<Replica, 'recall' | 'loader' | 'journals' | 'isThere' | 'isUndecided'>;
@@ -232,9 +237,11 @@ export class NodeRestore {
   /** Waits until this node's clock has passed a timestamp. */
   private async observe(stamp: number, whose: string): Promise<void> {
     const { env, hlc } = this.options;
+    const untilMs = monotonicMs(env.clock) + LEAD_WAIT_MS;
     while (!hlc.observe(stamp)) {
-      const behindMs = msOfStamp(stamp) - env.clock.wallMs();
-      if (behindMs > MAX_CLOCK_WAIT_MS) {
+      this.options.require(stamp);
+      const behindMs = -hlc.ageMs(stamp);
+      if (behindMs > MAX_CLOCK_WAIT_MS && monotonicMs(env.clock) > untilMs) {
         throw new CommandError(`ERR this node's clock is ${Math.round(behindMs / 1000)} s behind that of ${whose}`);
       }
       if (this.life.isOver) throw new CommandError('ERR the node is shutting down');

@@ -1,5 +1,6 @@
 /**
- * Hybrid logical clock (Kulkarni et al. 2014). Its timestamps ("stamps") follow the wall clock and never go backwards.
+ * Hybrid logical clock (Kulkarni et al. 2014). Its timestamps ("stamps") follow the *stamp time* and never go backwards.
+ * That is the cluster's wall clock, plus a lead after the wall clock has stepped back (docs/design/time.md).
  *
  * A stamp is one safe integer, `milliseconds × 2048 + counter`, which is exact until the year 2109. Together with the
  * actor (the node's id, u32) it forms a version, which serves as ballot, last-write-wins timestamp, dot and session
@@ -39,10 +40,23 @@ const CEILING_MARGIN_MS = 1_000;
 export const IDLE_MS = 5_000;
 
 /**
- * A foreign stamp further ahead of the wall clock than this is refused: one far-future value would win over every
+ * A foreign stamp further ahead of the stamp time than this is refused: one far-future value would win over every
  * later write of its row (the default maximum clock offset of CockroachDB and YugabyteDB).
  */
 export const MAX_AHEAD_MS = 500;
+
+/** How the stamp time relates to the wall clock: see cluster/cluster-clock.ts. */
+export interface StampTime {
+  readonly isKnown: boolean;
+  readonly leadMs: number;
+  stampMs(wallMs: number): number;
+  /** Called when stamps must be current, even if no other node has confirmed the time. */
+  trust(): void;
+  /** Called when a foreign stamp is too far ahead. */
+  doubt(): void;
+}
+
+const WALL_TIME: StampTime = { isKnown: true, leadMs: 0, stampMs: (ms) => ms, trust() {}, doubt() {} };
 
 export class Hlc {
   /** Resolves when the first ceiling is durable. No stamp may be used before that. */
@@ -58,6 +72,9 @@ export class Hlc {
   private isIdle = false;
   /** The stamp at which the clock last stopped being idle. */
   private woken = 0;
+  /** Whether the stamp time has been close to the last stamp since it last jumped. */
+  private hasCaughtUp = false;
+  private readonly time: StampTime;
   private readonly persistNow: ((ceiling: number) => boolean) | undefined;
   private readonly wallMs: () => number;
   private readonly persist: (ceiling: number) => void | Promise<void>;
@@ -75,6 +92,7 @@ export class Hlc {
    */
   constructor(options: {
     wallMs(): number;
+    time?: StampTime | undefined;
     ceiling: number;
     stoppedAt?: number | undefined;
     persist(ceiling: number): void | Promise<void>;
@@ -84,6 +102,7 @@ export class Hlc {
     maxAheadMs?: number;
   }) {
     this.wallMs = () => options.wallMs();
+    this.time = options.time ?? WALL_TIME;
     this.persist = (ceiling) => options.persist(ceiling);
     this.persistNow = options.persistNow;
     this.ceilingStepMs = options.ceilingStepMs ?? CEILING_STEP_MS;
@@ -91,11 +110,11 @@ export class Hlc {
     this.maxAheadMs = options.maxAheadMs ?? MAX_AHEAD_MS;
     this.reserved = this.ceilingMarginMs * STAMPS_PER_MS;
     this.ceiling = options.ceiling;
-    this.last = Math.max(options.ceiling, this.wallMs() * STAMPS_PER_MS);
+    this.last = Math.max(options.ceiling, this.nowMs() * STAMPS_PER_MS);
     const isShort = this.aheadMs > this.ceilingStepMs && SHORT_STEP_MS < this.ceilingStepMs;
     if (isShort) this.shortUpTo = this.last + (SHORT_STEP_MS / 8) * STAMPS_PER_MS;
     this.ready = this.raiseCeiling(0, isShort ? SHORT_STEP_MS : this.ceilingStepMs);
-    if (options.stoppedAt !== undefined) this.last = Math.max(options.stoppedAt, this.wallMs() * STAMPS_PER_MS);
+    if (options.stoppedAt !== undefined) this.last = Math.max(options.stoppedAt, this.nowMs() * STAMPS_PER_MS);
     // Callers that await `ready` see the failure. Otherwise `keepAhead` retries.
     this.ready.catch(() => {});
   }
@@ -110,7 +129,7 @@ export class Hlc {
    */
   next(wallMs = this.wallMs()): number {
     if (this.isIdle) this.wake();
-    const wall = wallMs * STAMPS_PER_MS;
+    const wall = this.time.stampMs(wallMs) * STAMPS_PER_MS;
     if (wall > this.ceiling) this.tryToRaise();
     const stamp = Math.max(Math.min(wall, this.ceiling - this.reserved), this.last + 1);
     if (stamp > this.ceiling) {
@@ -123,25 +142,29 @@ export class Hlc {
   }
 
   /**
-   * Whether stamps currently follow the wall clock. If not, it starts to persist a higher ceiling. Last-write-wins
+   * Whether stamps currently follow the stamp time. If not, it starts to persist a higher ceiling. Last-write-wins
    * needs this check, because a write with a lagging stamp would lose to writes that were made before it.
    */
   isOnTime(): boolean {
+    this.time.trust();
     if (this.isIdle) this.wake();
-    const isOnTime = this.wallMs() * STAMPS_PER_MS <= Math.max(this.ceiling - this.reserved, this.last);
+    const isOnTime = this.nowMs() * STAMPS_PER_MS <= Math.max(this.ceiling - this.reserved, this.last);
     if (!isOnTime) this.tryToRaise();
     return isOnTime;
   }
 
   /**
    * Records another node's stamp, so that later stamps are above it and the durable ceiling is at or above it. Returns
-   * false, and records nothing, if the stamp is too far ahead of the wall clock or the ceiling is not durable yet. The
+   * false, and records nothing, if the stamp is too far ahead of the stamp time or the ceiling is not durable yet. The
    * caller must then refuse it for now.
    */
   observe(stamp: number): boolean {
     if (stamp <= this.last) return true;
-    if (stamp > this.nearEnough) this.nearEnough = (this.wallMs() + this.maxAheadMs) * STAMPS_PER_MS;
-    if (stamp > this.nearEnough) return false;
+    if (stamp > this.nearEnough) this.nearEnough = (this.nowMs() + this.maxAheadMs) * STAMPS_PER_MS;
+    if (stamp > this.nearEnough) {
+      this.time.doubt();
+      return false;
+    }
     if (this.isIdle) this.wake();
     // Foreign stamps must not use up the whole reserve, which this node needs for its own.
     if (stamp > this.ceiling - this.reserved / 4) this.tryToRaise(stamp);
@@ -150,9 +173,22 @@ export class Hlc {
     return true;
   }
 
-  /** How far a stamp is behind the wall clock, in ms. */
+  /** How far a stamp is behind the stamp time, in ms. */
   ageMs(stamp: number): number {
-    return this.wallMs() - msOfStamp(stamp);
+    return this.nowMs() - msOfStamp(stamp);
+  }
+
+  /** Returns the wall-clock time of a recent stamp. */
+  wallMsOf(stamp: number): number {
+    return msOfStamp(stamp) - this.time.leadMs;
+  }
+
+  /**
+   * Whether other nodes accept this node's stamps, so that it may coordinate writes. Foreign stamps may push it ahead
+   * again, but that does not count.
+   */
+  get isReady(): boolean {
+    return this.time.isKnown && (this.hasCaughtUp ||= this.aheadMs < MAX_AHEAD_MS / 2);
   }
 
   /** The newest ceiling that is durable. */
@@ -166,27 +202,39 @@ export class Hlc {
   }
 
   /**
-   * How far the last stamp is ahead of the wall clock, in ms, or 0. After a crash this is up to
+   * How far the last stamp is ahead of the stamp time, in ms, or 0. After a crash this is up to
    * `CEILING_STEP_MS`, and after several up to twice that. Other nodes refuse ballots that far ahead, so a node
-   * coordinates writes only once this is below half of `MAX_AHEAD_MS`. It may answer as a replica from the start.
+   * coordinates writes only once it `isReady`. It may answer as a replica from the start.
    */
   get aheadMs(): number {
-    return Math.max(0, this.last / STAMPS_PER_MS - this.wallMs());
+    return Math.max(0, this.last / STAMPS_PER_MS - this.nowMs());
   }
 
   /** Whether `observe` refuses current stamps until the next ceiling is durable. This node's ballots are then too low. */
   get isHeldBack(): boolean {
-    return this.raising !== undefined && this.wallMs() * STAMPS_PER_MS > this.ceiling - this.reserved / 4;
+    return this.raising !== undefined && this.nowMs() * STAMPS_PER_MS > this.ceiling - this.reserved / 4;
   }
 
   /** Persists a higher ceiling when the clock gets near it; to be called from a timer. */
   keepAhead(): void {
     // The wall clock may have been set back.
     this.nearEnough = 0;
-    const wall = Math.max(this.last < this.shortUpTo ? 0 : this.last, this.wallMs() * STAMPS_PER_MS);
+    const wall = Math.max(this.last < this.shortUpTo ? 0 : this.last, this.nowMs() * STAMPS_PER_MS);
     if (wall + this.ceilingMarginMs * STAMPS_PER_MS <= this.ceiling || this.raising !== undefined) return;
     this.isIdle = this.persistNow !== undefined && wall - Math.max(this.last, this.woken) > IDLE_MS * STAMPS_PER_MS;
     if (!this.isIdle) this.tryToRaise();
+  }
+
+  /** To be called when the stamp time has jumped. If it has passed the ceiling, the next stamp persists one at once. */
+  jumped(): void {
+    this.nearEnough = 0;
+    this.hasCaughtUp = false;
+    const isNear = this.nowMs() * STAMPS_PER_MS + this.reserved > this.ceiling;
+    if (isNear && this.raising === undefined && this.persistNow !== undefined) this.isIdle = true;
+  }
+
+  private nowMs(): number {
+    return this.time.stampMs(this.wallMs());
   }
 
   /**
@@ -194,7 +242,7 @@ export class Hlc {
    */
   private wake(): void {
     this.isIdle = false;
-    this.woken = Math.max(this.last, this.wallMs() * STAMPS_PER_MS);
+    this.woken = Math.max(this.last, this.nowMs() * STAMPS_PER_MS);
     const ceiling = this.woken + this.ceilingStepMs * STAMPS_PER_MS;
     if (ceiling <= this.ceiling) return;
     if (this.persistNow?.(ceiling) === true) this.ceiling = ceiling;
@@ -207,7 +255,7 @@ export class Hlc {
   }
 
   private raiseCeiling(above: number, stepMs = this.ceilingStepMs): Promise<void> {
-    const from = Math.max(above, this.last, this.wallMs() * STAMPS_PER_MS);
+    const from = Math.max(above, this.last, this.nowMs() * STAMPS_PER_MS);
     const ceiling = Math.max(this.ceiling, from + stepMs * STAMPS_PER_MS);
     const persisted = this.persist(ceiling);
     if (persisted === undefined) {

@@ -21,7 +21,7 @@ import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import type { CoordinatorOptions, CoordinatorReplica, CoordinatorView, RowLeases } from './coordinator-deps.ts';
-import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { type AskedChange, ReplicaAsks, REFUSED, UNSENT } from './replica-asks.ts';
 import { isJournalRow, isSystemRow, slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import type { AcceptRequest, ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
@@ -344,18 +344,14 @@ export class Coordinator {
     return this.isReady && copies?.isFarBehind(slot) !== true;
   }
 
-  /**
-   * Whether this node's hybrid logical clock is close enough to the wall clock for other nodes to accept its ballots.
-   * Once the result has been true, it stays true.
-   */
+  /** Whether this node knows the time, and other nodes accept its ballots. */
   get isReady(): boolean {
-    if (!this.readyBefore) {
-      this.readyBefore = this.hlc.aheadMs < MAX_AHEAD_MS / 2;
-      // Until this node's clock is ready, its peers use another replica as the coordinator of its rows. Delay this
-      // node's first writes, so that the writes in flight at that replica can finish.
-      if (!this.readyBefore) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
-    }
-    return this.readyBefore;
+    const { isReady } = this.hlc;
+    if (isReady) this.readyBefore = true;
+    // Until this node's clock is ready, its peers use another replica as the coordinator of its rows. Delay this
+    // node's first writes, so that the writes in flight at that replica can finish.
+    else this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
+    return isReady;
   }
 
   /**

@@ -77,6 +77,7 @@ export interface ConflictsDeps {
   readonly actor: number;
   readonly ledger: Ledger;
   wallMs(): number;
+  stampMs(): number;
   /**
    * Reads a row's state at one replica, without the elements of a large collection. Resolves to undefined if the
    * replica has no such row or does not answer.
@@ -98,12 +99,12 @@ export class Conflicts {
 
   constructor(deps: ConflictsDeps) {
     this.deps = deps;
-    this.startMs = deps.wallMs();
+    this.startMs = deps.stampMs();
   }
 
   /** Records that the node with this name has become unreachable. */
   noteDown(name: string): void {
-    this.downSinceMs.set(name, this.deps.wallMs());
+    this.downSinceMs.set(name, this.deps.stampMs());
   }
 
   /**

@@ -23,7 +23,7 @@ import { EMPTY, copyOf } from '../../util/bytes.ts';
 import { allReachableSupport, type ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { EngineError } from '../../engine/engine-error.ts';
-import { type Env, monotonicMs, sleep } from '../../env/env.ts';
+import { type Env, monotonicMs, sleep, stampMs } from '../../env/env.ts';
 import { WideSpans } from '../replica/span.ts';
 import { type Hlc, MAX_AHEAD_MS, msOfStamp } from '../../keyspace/versions/hlc.ts';
 import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
@@ -160,7 +160,6 @@ export class Outcomes {
   private readonly awaited = new Map<number, Tracking>();
   /** The announced transactions whose records this node is reading. */
   private readonly lookups = new Set<{ readonly id: number }>();
-  private isClockReady = false;
   private readonly windows: RequestWindows;
   /** Counters for INFO, since the node started. */
   readonly counts = { outcomesApplied: 0, outcomesRetried: 0, outcomesUnknown: 0, forwardsPostponed: 0 };
@@ -224,7 +223,7 @@ export class Outcomes {
     const tracking: Tracking = {
       origin: this.deps.view.self,
       id,
-      expiry: this.windows.expiryOf(target, id, windowMs, env.clock.wallMs()),
+      expiry: this.windows.expiryOf(target, id, windowMs, stampMs(env.clock)),
       anchor: kind === 'row' ? NO_ANCHOR : (anchor ?? this.anchorOf(row)),
       kind,
       row,
@@ -250,7 +249,7 @@ export class Outcomes {
    */
   postponed(target: MemberId, stamp: number): void {
     this.counts.forwardsPostponed++;
-    if (stamp !== NOT_EXPIRED) this.windows.expired(target, stamp, this.deps.env.clock.wallMs());
+    if (stamp !== NOT_EXPIRED) this.windows.expired(target, stamp, stampMs(this.deps.env.clock));
   }
 
   /** Whether every write leaves an edge. Otherwise a hedge could make a write uncertain that would have been answered. */
@@ -301,7 +300,7 @@ export class Outcomes {
       coveredRow: newest.coveredRow,
       since,
       expiry: runs.reduce((most, { modified }) => Math.max(most, modified.stamp), 0),
-      beganMs: nowMs - Math.max(0, this.deps.env.clock.wallMs() - msOfStamp(since)),
+      beganMs: nowMs - Math.max(0, stampMs(this.deps.env.clock) - msOfStamp(since)),
       expiresMs: nowMs,
       deadlineMs,
       match: (modified) => modified && runs.find((run) => equalVersions(run.modified, modified)),
@@ -380,18 +379,17 @@ export class Outcomes {
   }
 
   /**
-   * Returns a new request id, which is an HLC timestamp. Returns undefined if the HLC is so far from the wall clock
+   * Returns a new request id, which is an HLC timestamp. Returns undefined if the HLC is so far from the stamp time
    * that other nodes would refuse the id, or if the HLC cannot write its upper bound to disk.
    */
   private newId(): number | undefined {
     const { hlc, env } = this.deps;
     // After a crash, an id would push the coordinator's clock to the limit of what its peers accept.
-    this.isClockReady ||= hlc.aheadMs < MAX_AHEAD_MS / 2;
-    if (!this.isClockReady) return undefined;
+    if (!hlc.isReady) return undefined;
     try {
       const wallMs = env.clock.wallMs();
       const id = hlc.next(wallMs);
-      return Math.abs(msOfStamp(id) - wallMs) <= MAX_AHEAD_MS ? id : undefined;
+      return Math.abs(msOfStamp(id) - stampMs(env.clock, wallMs)) <= MAX_AHEAD_MS ? id : undefined;
     } catch (thrown) {
       if (thrown instanceof EngineError && thrown.code === 'refused') return undefined;
       throw thrown;

@@ -58,20 +58,20 @@ export class RequestWindows {
   }
 
   /** Returns the stamp at which a window ends on the member's clock. */
-  expiryOf(member: MemberId, id: number, windowMs: number, wallMs: number): number {
+  expiryOf(member: MemberId, id: number, windowMs: number, stampMs: number): number {
     const target = this.targets.get(member);
-    const aheadMs = target && aheadMsOf(target, wallMs);
-    const leadMs = aheadMs === undefined ? 0 : Math.max(0, Math.ceil(wallMs + aheadMs - msOfStamp(id)));
+    const aheadMs = target && aheadMsOf(target, stampMs);
+    const leadMs = aheadMs === undefined ? 0 : Math.max(0, Math.ceil(stampMs + aheadMs - msOfStamp(id)));
     return id + (leadMs + windowMs) * STAMPS_PER_MS;
   }
 
   /** Records that a write has expired at the member, whose newest stamp was `stamp`. */
-  expired(member: MemberId, stamp: number, wallMs: number): void {
+  expired(member: MemberId, stamp: number, stampMs: number): void {
     // The writes that have waited out a pause say nothing about the usual wait.
     const grows = !this.view.isLate(member) && this.shortMs(member) < LONG_WINDOW_MS;
     const scale = (this.targets.get(member)?.scale ?? 1) * (grows ? GROWTH : 1);
-    const aheadMs = Math.max(0, Math.min(msOfStamp(stamp) - wallMs, MAX_AHEAD_MS));
-    this.targets.set(member, { scale, aheadMs, seenMs: wallMs });
+    const aheadMs = Math.max(0, Math.min(msOfStamp(stamp) - stampMs, MAX_AHEAD_MS));
+    this.targets.set(member, { scale, aheadMs, seenMs: stampMs });
   }
 
   private shortMs(member: MemberId): number {
@@ -79,7 +79,7 @@ export class RequestWindows {
   }
 }
 
-function aheadMsOf({ aheadMs, seenMs }: Target, wallMs: number): number | undefined {
-  const ageMs = Math.abs(wallMs - seenMs);
+function aheadMsOf({ aheadMs, seenMs }: Target, stampMs: number): number | undefined {
+  const ageMs = Math.abs(stampMs - seenMs);
   return ageMs < AHEAD_KEPT_MS ? Math.max(aheadMs - ageMs, Math.min(aheadMs, LASTING_AHEAD_MS)) : undefined;
 }

@@ -162,10 +162,10 @@ export class LeaseDemand {
    * next lease on those slots. The delay doubles once for each such journal, however many requests wait. If the journal
    * has been open for at least `maxBackoffMs`, the delay is reset to its minimum instead.
    */
-  noteRevoked(span: SpanKey, id: Version, wallMs: number, nowMs: number): void {
+  noteRevoked(span: SpanKey, id: Version, stampMs: number, nowMs: number): void {
     const { minBackoffMs, maxBackoffMs } = LEASE_LIMITS;
     const demand = this.demandOf(span, nowMs);
-    const wasBrief = wallMs - msOfStamp(id.stamp) < maxBackoffMs;
+    const wasBrief = stampMs - msOfStamp(id.stamp) < maxBackoffMs;
     const backoffMs = equalVersions(id, demand.revoked) ? demand.backoffMs : 2 * demand.backoffMs;
     demand.revoked = id;
     this.backOff(span, wasBrief ? Math.min(backoffMs, maxBackoffMs) : minBackoffMs, nowMs);

@@ -10,7 +10,7 @@ import { Lifetime } from '../../background/lifetime.ts';
 import { isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { distinctReplicas, type Replicas, sameMembers } from '../../cluster/replicas.ts';
-import { monotonicMs, type Timer } from '../../env/env.ts';
+import { monotonicMs, type Timer, stampMs } from '../../env/env.ts';
 import { isInSystem, isJournalRow, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { compareVersions, equalVersions, type Version } from '../../keyspace/versions/version.ts';
 import { assert } from '../../util/assert.ts';
@@ -475,7 +475,7 @@ export class Leases implements RowLeases, WorkLeases {
     const lease = this.leases.get(home);
     // A move that ends a journal says nothing against the next one.
     if (lease?.goesOn !== true)
-      this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, this.deps.env.clock.wallMs(), this.nowMs());
+      this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, stampMs(this.deps.env.clock), this.nowMs());
     if (lease === undefined) this.follower.requestClose(home, id);
     else this.giveUp(lease, id);
   }

@@ -55,7 +55,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isCurrent, type SlotEntry, type Topology } from '../../cluster/topology.ts';
-import { monotonicMs, type Env } from '../../env/env.ts';
+import { monotonicMs, type Env, stampMs } from '../../env/env.ts';
 import { readSlots, slotRanges, type SlotRange, writeSlots } from '../replica/slot-list.ts';
 import { STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import { Convergence, type ConvergenceOptions } from './convergence.ts';
@@ -250,7 +250,7 @@ export class Purge {
     const groups = absent.reduce((left, id) => this.notHeldBy(id, topology, left), due);
     for (let at = 0; at < groups.length && !this.job.signal.aborted; at += GROUPS_PER_ROUND) {
       const some = groups.slice(at, at + GROUPS_PER_ROUND);
-      const floor = Math.floor((env.clock.wallMs() - this.marginMs) * STAMPS_PER_MS);
+      const floor = Math.floor((stampMs(env.clock) - this.marginMs) * STAMPS_PER_MS);
       if (absent.length > 0 && !(await weakWrites.mayPass(floor))) {
         for (const id of absent) this.blockers.set(id, AWAY);
         return;

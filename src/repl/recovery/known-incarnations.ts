@@ -61,10 +61,7 @@ export interface Incarnation {
    * startup.
    */
   readonly before: number;
-  /**
-   * The id of the incarnation. It is a timestamp slightly below the first upper bound on its clock that the incarnation
-   * has persisted.
-   */
+  /** The id of the incarnation. */
   readonly first: number;
   readonly newest: number;
   /** Whether the node already knows that it may have lost writes, and recovers them before it votes. */

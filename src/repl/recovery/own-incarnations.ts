@@ -34,6 +34,17 @@ export interface OwnIncarnationsOptions {
   readonly isRecovering: boolean;
 }
 
+/** Returns the id of the last incarnation that has used this data directory, or 0. Throws `DamagedError`. */
+export function lastIncarnationIn(values: DurableValues): number {
+  const bytes = values.getValue(OWN_INCARNATIONS);
+  if (bytes === undefined) return 0;
+  const reader = new ByteReader(bytes);
+  reader.u64();
+  let last = 0;
+  for (let left = reader.u8(); left > 0; left--) [last] = [reader.u64(), reader.u64()];
+  return last;
+}
+
 export class OwnIncarnations {
   /**
    * The members that this node's recovery need not wait for, because they took part in none of the writes that it has

@@ -100,6 +100,8 @@ export interface RecoveryOptions {
   readonly replica: Pick<Replica, 'isBlocked' | 'isUndecided' | 'isThere' | 'recall' | 'journals' | 'whenAllDurable'>;
   /** A ballot that is at least as high as every promise that this node made before it restarted. */
   readonly promisedBefore: Version;
+  /** The lost promises of a restored snapshot are bounded only by the present time, so a recovery waits for that. */
+  knowsTime?(): boolean;
   /** Whether `kvorum repair` has dropped damaged records from this node's data directory. */
   readonly hasLostRecords: boolean;
   /** Whether the member is unreachable and is known to have taken part in no write that this node has lost. */
@@ -195,7 +197,8 @@ export class SlotRecovery {
   private async recoverAll(): Promise<void> {
     const { replica, env } = this.options;
     while (!this.life.isOver && (replica.isUndecided || replica.recall.recoveringSlots > 0)) {
-      if (!(await this.recoverSome()) && !this.life.isOver) await sleep(env.timers, retryMs.CATCH_UP);
+      const hasProgressed = this.options.knowsTime?.() !== false && (await this.recoverSome());
+      if (!hasProgressed && !this.life.isOver) await sleep(env.timers, retryMs.CATCH_UP);
     }
     // If the node is shutting down, never resolve: the caller would record the interrupted recovery as complete.
     if (this.life.isOver) await new Promise<void>(() => undefined);

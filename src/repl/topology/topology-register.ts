@@ -29,7 +29,7 @@ import { adoptTopology, applyChanges, type Topology, type TopologyChange } from 
 import { decodeTopology } from '../../cluster/topology-codec.ts';
 import { WakeTimer } from '../../cluster/wake-timer.ts';
 import { monotonicMs, type Env } from '../../env/env.ts';
-import { MAX_AHEAD_MS, type Hlc } from '../../keyspace/versions/hlc.ts';
+import type { Hlc } from '../../keyspace/versions/hlc.ts';
 import { decodeAnswer, encodeRequest } from '../register/replica-codec.ts';
 import type { ReplicaAnswer, ReplicaRequest } from '../register/replica-message.ts';
 import { RegisterCore } from '../register/register-core.ts';
@@ -216,7 +216,7 @@ export class TopologyRegister {
     }
     if (this.waiting.length === 0) return;
     this.isBusy = true;
-    if (this.hlc.aheadMs >= MAX_AHEAD_MS / 2) {
+    if (!this.hlc.isReady) {
       this.goOn(READY_POLL_MS);
       return;
     }

@@ -88,6 +88,7 @@ export class TopologyVoter {
   private readonly values: DurableValues;
   private readonly view: VoterView;
   private readonly log: Log;
+  private readonly promises: PromiseTable;
   private readonly acceptor: Acceptor;
   private readonly mayVote: () => boolean;
   private current: Held<Uint8Array> = { version: ZERO_VERSION, value: undefined };
@@ -104,7 +105,13 @@ export class TopologyVoter {
     this.log = options.log;
     this.mayVote = () => options.mayVote?.() !== false;
     const { promisedBefore, clock } = options;
-    this.acceptor = new Acceptor({ promises: new PromiseTable({ promisedBefore, limit: 1 }), clock });
+    this.promises = new PromiseTable({ promisedBefore, limit: 1 });
+    this.acceptor = new Acceptor({ promises: this.promises, clock });
+  }
+
+  /** Refuses lower ballots from now on. */
+  promise(ballot: Version): void {
+    this.promises.raiseAll(ballot);
   }
 
   /**

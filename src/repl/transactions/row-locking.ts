@@ -112,6 +112,8 @@ export interface LockingDeps {
   met?(row: RowName, lock: RowLock): void;
   nowMs(): number;
   wallMs(): number;
+  /** The time that timestamps follow, and with them the deadlines of locks. */
+  stampMs(): number;
   random(): number;
   sleep(ms: number): Promise<void>;
 }
@@ -397,7 +399,7 @@ export class RowLocking {
         if (deps.nowMs() >= deadlineMs) return 'no-quorum';
         if (resolution !== 'gone') await deps.sleep(this.waitMs());
         // Past the lock's deadline, other nodes may have aborted this transaction.
-        if (deps.wallMs() >= lock.deadlineMs && deps.isRunning?.(lock) !== true) return 'aborted';
+        if (deps.stampMs() >= lock.deadlineMs && deps.isRunning?.(lock) !== true) return 'aborted';
       }
       const outcome = await this.request(row, this.lockOp(row, lock, marks.get(row) ?? NO_MARKS, true), wanted);
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);

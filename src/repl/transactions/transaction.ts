@@ -448,7 +448,7 @@ export class Transactions {
       this.records.release(record);
       return 'no-quorum';
     }
-    const expiresMs = Math.ceil(this.deps.wallMs() + lockMs);
+    const expiresMs = Math.ceil(this.deps.stampMs() + lockMs);
     return { record, lock: { id, slot: record.slot, lane: record.number, deadlineMs: expiresMs } };
   }
 
@@ -636,7 +636,7 @@ export class Transactions {
     const { deps, counts } = this;
     counts.locksMet++;
     const decision =
-      (deps.wallMs() < lock.deadlineMs || deps.isRunning?.(lock) === true) && deps.isGone?.(lock) !== true
+      (deps.stampMs() < lock.deadlineMs || deps.isRunning?.(lock) === true) && deps.isGone?.(lock) !== true
         ? await this.decisionOf(lock, deadlineMs)
         : await this.abortIfUndecided(lock, deadlineMs);
     if (decision === undefined) return 'failed';

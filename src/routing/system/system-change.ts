@@ -51,8 +51,8 @@ export interface Known {
 
 export interface SystemChangesDeps {
   nowMs(): number;
-  /** Returns the wall-clock time, on which HLC timestamps are based. */
-  wallMs(): number;
+  /** Returns the time that HLC timestamps follow. */
+  stampMs(): number;
   sleep(ms: number): Promise<void>;
   /** Reads the libraries at quorum. Resolves to undefined if that fails. */
   libraries(): Promise<Libraries | undefined>;
@@ -109,9 +109,9 @@ export class SystemChanges {
    * newer than the request, the result has the timestamp `UNKNOWN`.
    */
   private async lookFirst(askedMs: number): Promise<Known> {
-    const askedWallMs = this.deps.wallMs();
+    const askedStampMs = this.deps.stampMs();
     const stamp = (await this.deps.libraries())?.stamp ?? 0;
-    const ageMs = askedWallMs - msOfStamp(stamp);
+    const ageMs = askedStampMs - msOfStamp(stamp);
     return ageMs < 0 ? { stamp: UNKNOWN, learnedMs: askedMs } : { stamp, learnedMs: askedMs - ageMs };
   }
 

@@ -12,6 +12,7 @@ import { ofArchive } from './archive.ts';
 import { ofDetours } from './detours.ts';
 import { ofBusExposure } from './bus-exposure.ts';
 import { ofCentres } from './centres.ts';
+import { ofClocks } from './clocks.ts';
 import { ofDeletions } from './deletions.ts';
 import { ofOrdering } from './ordering.ts';
 import {
@@ -81,6 +82,7 @@ export function findingsOf(facts: ClusterFacts, nowMs: number): Finding[] {
     ...ofAccess(nodes),
     ...ofBusExposure(nodes),
     ...ofDetours(nodes),
+    ...ofClocks(nodes),
     ...ofMachines(nodes, asked),
     ...nodes.flatMap((node) => (isShardDown(node, nodes) ? [] : ofNode(node, facts, asked))),
     ...ofNotServing(facts),

@@ -19,12 +19,13 @@ import {
   type Witnessed,
   INCARNATION,
 } from '../../repl/recovery/known-incarnations.ts';
-import { OwnIncarnations } from '../../repl/recovery/own-incarnations.ts';
+import { lastIncarnationIn, OwnIncarnations } from '../../repl/recovery/own-incarnations.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
 import { PeerProgress } from '../../repl/recovery/peer-progress.ts';
 import { RollCall, type IncarnationAnswer } from '../../repl/recovery/roll-call.ts';
 import { decodeProgress, WriteProgress, PROGRESS } from '../../repl/recovery/write-progress.ts';
 import type { KeyspaceState } from '../../keyspace/rows/keyspace-state.ts';
+import { CEILING_STEP_MS, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { TopologyKeeper } from '../../repl/topology/topology-keeper.ts';
 import type { Identity } from '../../kernel/identity.ts';
 import type { Peers } from '../../cluster/peers.ts';
@@ -33,9 +34,8 @@ import type { Peers } from '../../cluster/peers.ts';
 const ANSWER_MS = 500;
 
 /**
- * An incarnation's id is its first clock ceiling minus a random number below this, because two incarnations that start
- * from copies of one directory may get the same ceiling. The ceiling grows by more than this, so later incarnations
- * have higher ids.
+ * An incarnation's id is a timestamp minus a random number below this, because two incarnations that start from copies of
+ * one directory may get the same timestamp. Later incarnations have higher ids, whatever their clocks show.
  */
 const INCARNATION_SPREAD = 1 << 18;
 
@@ -68,8 +68,10 @@ export class RollbackCheck {
     this.options = options;
     const { env, engine: store, identity, keeper: view, replica, state } = options;
     const { timers } = env;
-    const incarnation = (this.incarnation =
-      identity.hlc.durableCeiling - Math.floor(env.random.next() * INCARNATION_SPREAD));
+    // The ceiling of a restored snapshot is below the ids of the lost incarnations, but the wall clock is above them.
+    const byClock = (env.clock.wallMs() + CEILING_STEP_MS) * STAMPS_PER_MS;
+    const latest = Math.max(identity.hlc.durableCeiling, byClock, lastIncarnationIn(store) + INCARNATION_SPREAD);
+    const incarnation = (this.incarnation = latest - Math.floor(env.random.next() * INCARNATION_SPREAD));
     this.own = new OwnIncarnations({
       values: store,
       incarnation,

@@ -33,6 +33,7 @@ export const topologyModule = defineClusterModule({
     const { hlc, actor } = identity;
     // Fenced voters never answer the roll call, and a survivor that has restarted must be able to vote them out.
     const mayVote = (): boolean =>
+      kernel.clock.isKnown &&
       needs.rollback.rollCall.mayVote(keeper.topology && lostMembers.surviving(keeper.topology.voters));
     const voter = new TopologyVoter({
       values: engine,
@@ -95,6 +96,7 @@ export const topologyModule = defineClusterModule({
     peers.serveBytes(TOPOLOGY_ASK, voter.onAsk);
     peers.serve(LOST_CENTRE, centres.onRequest);
     return {
+      voter,
       register,
       centres,
       holds,

@@ -57,6 +57,10 @@ export class World implements TransactionDeps {
     return this.timeMs;
   }
 
+  stampMs(): number {
+    return this.wallMs();
+  }
+
   wallMs(): number {
     return this.timeMs;
   }

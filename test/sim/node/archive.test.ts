@@ -16,13 +16,18 @@ const MOMENTS = 12;
 const WAIT = { withinMs: 30_000, stepMs: 20 };
 
 /** Archives transfers while `meanwhile` runs, and audits moments that are spread over that time. */
-async function run(bank: Bank, meanwhile: (machines: readonly Machine[]) => Promise<void>): Promise<void> {
+async function run(
+  bank: Bank,
+  meanwhile: (machines: readonly Machine[]) => Promise<void>,
+  before?: () => Promise<void>,
+): Promise<void> {
   const { loop } = bank;
   await bank.form();
   const backups = new Backups(bank, new MemoryBucket());
   const signal = { aborted: false };
   const archiving = backups.archive(machineName(0), signal);
   await loop.advance(3_000);
+  await before?.();
   const fromMs = bank.wallMs;
   const endTransfers = bank.startTransfers(6, 30);
   await meanwhile(bank.machines);
@@ -58,6 +63,30 @@ test('a power failure of one node, and the loss of another, leave no gap', long(
     await bank.loop.advance(1_500);
   });
 });
+
+test('one wrong clock leaves no gap', long(), async () => {
+  const bank = new Bank(3, { nodes: 3, replicas: 3 });
+  await run(bank, async ([first]) => {
+    first?.clock.jump(600_000);
+    await bank.loop.advance(2_000);
+    first?.clock.jump(-1_200_000);
+    await bank.loop.advance(2_000);
+  });
+});
+
+for (const stepMs of [-600_000, 600_000]) {
+  test(`the archive goes on after all clocks have stepped by ${stepMs} ms`, long(), async () => {
+    const bank = new Bank(4, { nodes: 3, replicas: 3 });
+    await run(
+      bank,
+      () => bank.loop.advance(1_500),
+      async () => {
+        bank.loop.wallOffsetMs += stepMs;
+        await bank.loop.advance(15_000);
+      },
+    );
+  });
+}
 
 test('an archiver that stops following closes its connections, which frees its seat at each node', async () => {
   const bank = new Bank(1, { nodes: 3, replicas: 3 });

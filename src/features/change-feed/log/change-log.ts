@@ -25,7 +25,7 @@ import {
 } from '../../../keyspace/rows/row-key.ts';
 import { isMarkRow } from '../../../keyspace/rows/row-name.ts';
 import type { ChangeHook, WrittenRow } from '../../../keyspace/rows/row-writer.ts';
-import { type Hlc, msOfStamp } from '../../../keyspace/versions/hlc.ts';
+import type { Hlc } from '../../../keyspace/versions/hlc.ts';
 import { entryKey, entryKind, EntryWriter, readEntry, type StoredEntry } from './change-entry.ts';
 import { detailsOf, FUNCTIONS_ROW } from './row-details.ts';
 import { changedElements, hasSameModification, kindOfChange } from './row-change.ts';
@@ -141,8 +141,9 @@ export class ChangeLog implements ChangeHook {
     }
     if (!this.records(key, 0, keyLength) || (isCopy && after.stamp < this.copiesSince)) return;
     const position = this.hlc.next();
-    const elements = changedElements(row, msOfStamp(position));
-    const kind = kindOfChange(row, elements, msOfStamp(position));
+    const wallMs = this.hlc.wallMsOf(position);
+    const elements = changedElements(row, wallMs);
+    const kind = kindOfChange(row, elements, wallMs);
     if (kind !== undefined) this.putChange(batch, row, { position, kind, elements });
     const details = this.isFollowed ? detailsOf(row, kind, elements) : undefined;
     if (details === undefined) return;
