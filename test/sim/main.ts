@@ -18,6 +18,7 @@ const HELP = `npm run suite -- sim [options]
   --one-copy       whole nodes with a replication factor of 1, as the shards of a single machine are
   --combined       whole nodes; each seed combines features and faults, on 3 or 5 nodes or in linked centres
   --one-failure    with --combined: one node at a time fails, and the clients of the others must not notice
+  --clocks         with --combined: every seed has wrong clocks
   --fault F        with --one-failure: only this fault; none runs the load alone
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
@@ -39,6 +40,7 @@ const { values } = commandLine(
       'one-copy': { type: 'boolean', default: false },
       combined: { type: 'boolean', default: false },
       'one-failure': { type: 'boolean', default: false },
+      clocks: { type: 'boolean', default: false },
       fault: { type: 'string' },
       engine: { type: 'boolean', default: false },
       transactions: { type: 'boolean', default: false },
@@ -55,6 +57,7 @@ const { values } = commandLine(
 );
 
 if (values['one-failure'] && !values.combined) refuse('--one-failure needs --combined');
+if (values.clocks && (!values.combined || values['one-failure'])) refuse('--clocks needs --combined alone');
 if (values.fault !== undefined && !values['one-failure']) refuse('--fault needs --one-failure');
 
 const common = { seed: Number(values.seed), seconds: Number(values.seconds), keep: values.keep };
@@ -87,6 +90,7 @@ async function run(): Promise<boolean> {
       purges: values.purges,
       combined,
       ...(await failureOptions()),
+      clocks: values.clocks,
       oneCopy: values['one-copy'],
     });
   }

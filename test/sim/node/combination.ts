@@ -37,6 +37,8 @@ const ONE_SERVER_CHANCE = 0.2;
 const REWRITES_CHANCE = 0.3;
 const SPREAD_CHANCE = 0.3;
 const HEALING_CHANCE = 0.25;
+const CLOCKS_CHANCE = 0.25;
+const MISTAKE_CHANCE = 0.15;
 /** The share of the seeds with five nodes. */
 const GATHERING_CHANCE = 0.6;
 
@@ -65,7 +67,8 @@ export function hasLongWrites(seed: number): boolean {
   return new Prng(seed).split('long writes').chance(REWRITES_CHANCE);
 }
 
-export function drawCombination(seed: number): Partial<Swarm> {
+/** `hasWrongClocks`: the seed has them, whatever it draws. */
+export function drawCombination(seed: number, hasWrongClocks = false): Partial<Swarm> {
   const random = new Prng(seed).split('combination');
   const isDurable = random.chance(0.35);
   const kinds: EpisodeName[] = ['outage', 'snapshot', 'stops', 'minority', 'powerCut', 'shrink', 'backup'];
@@ -94,9 +97,22 @@ export function drawCombination(seed: number): Partial<Swarm> {
   );
   if (new Prng(seed).split('spread').chance(SPREAD_CHANCE)) episodes.push('spread');
   const healing = new Prng(seed).split('healing');
-  const heals = healing.chance(HEALING_CHANCE);
-  if (heals) episodes.push(healing.pick(['lostDisk', 'twoLostDisks']));
+  if (healing.chance(HEALING_CHANCE)) episodes.push(healing.pick(['lostDisk', 'twoLostDisks']));
+  const mistakes = new Prng(seed).split('mistakes');
+  if (mistakes.chance(MISTAKE_CHANCE))
+    episodes.splice(
+      mistakes.below(episodes.length + 1),
+      0,
+      mistakes.pick(['fullDisks', 'disputedClocks', 'missingVolume']),
+    );
+  const heals = episodes.some((name) => ['lostDisk', 'twoLostDisks', 'missingVolume'].includes(name));
+  const clocks = new Prng(seed).split('clocks');
+  // A cluster that shrinks to one machine has no clock to spare.
+  const wrongClocks = clocks.chance(0.5) || episodes.includes('shrink') ? 'any' : 'minority';
+  const stepsClocks = clocks.chance(CLOCKS_CHANCE) || hasWrongClocks;
+  if (stepsClocks || episodes.includes('disputedClocks')) companies.push('deadlines');
   return {
+    ...(stepsClocks ? { wrongClocks } : {}),
     episodes,
     losesWrites,
     appendfsync: isDurable ? 'always' : 'everysec',

@@ -7,10 +7,13 @@
 import type { Node } from '../../../src/node/node.ts';
 import { FORMER_SILENCE_MS } from '../../../src/repl/topology/healing-core.ts';
 import { must } from '../../../src/util/assert.ts';
+import { foundingModule } from '../../../src/wiring/founding.ts';
 import type { SimDisk } from '../disk.ts';
 import type { Life } from '../event-loop.ts';
 import type { Prng } from '../prng.ts';
 import { Backups } from './backups.ts';
+import type { ClockMistakes } from './clock-mistakes.ts';
+import { OUTAGE_MS, type StatusWatch } from './status-watch.ts';
 import type { Company } from './company.ts';
 import { keyName } from './client.ts';
 import { hasJournalFor, idOf, isSettled, memberOf, replicasOf, topologyOf, votesOnAll } from './inside.ts';
@@ -25,6 +28,8 @@ export interface EpisodesWorld extends TalkerWorld, MachineWorld {
   readonly companies: readonly Company[];
   readonly machines: readonly Machine[];
   readonly swarm: Swarm;
+  readonly clocks: ClockMistakes;
+  readonly status: StatusWatch;
 }
 
 /** The replicas of one busy slot, in random order. */
@@ -39,6 +44,12 @@ const STEP_MS = 20;
 
 /** Nodes notice within this time that a peer is unreachable. */
 const DETECTION_MS = 700;
+
+/** Long enough for the status to be checked once. */
+const LONG_OUTAGE_MS = OUTAGE_MS + 9_000;
+
+/** Less than any node keeps in reserve. */
+const LAST_BYTES = 1_500_000;
 
 export class Episodes {
   /** Episodes that have run, and those whose main fault met an open journal. */
@@ -274,7 +285,69 @@ export class Episodes {
     await this.untilHealed(victims);
   }
 
+  /** Another program fills the disks of two replicas, or of all machines. Writes resume when it has gone. */
+  private async fullDisks(replicas: Replicas): Promise<void> {
+    const { machines, status } = this.world;
+    await this.recover('before the disks fill');
+    const mends = this.random.pick([replicas.slice(0, 2), machines]).map((machine) => {
+      machine.disk.capacityBytes = machine.disk.usedBytes + LAST_BYTES;
+      return status.note('full disk', machine);
+    });
+    await this.outlast();
+    for (const mend of mends) mend();
+    for (const { disk } of machines) disk.capacityBytes = Infinity;
+    await this.expect(this.client, replicas[0].name, ['SET', `{${this.tag}}room`, 'again'], 'OK');
+  }
+
+  /** All machines stop, and a bare majority returns, one of them with a wrong clock. No node can tell the time. */
+  private async disputedClocks([wrong]: Replicas): Promise<void> {
+    const { machines, clocks, status } = this.world;
+    await this.recover('before the clocks disagree');
+    for (const machine of machines) machine.end('killed');
+    const correct = clocks.step(wrong, clocks.drawStepMs());
+    const others = this.random.shuffle(machines.filter((machine) => machine !== wrong));
+    for (const machine of [wrong, ...others.slice(0, (machines.length - 1) / 2)]) machine.start();
+    // A mistake in the background may correct the clock at any time.
+    const mend = this.world.swarm.wrongClocks === undefined ? status.note('wrong clock', wrong) : undefined;
+    await this.outlast();
+    mend?.();
+    if (this.random.chance(0.5)) await this.recover('with a wrong clock');
+    correct();
+  }
+
+  /**
+   * The founder starts without its volume while another replica is down, so that its slots stop. Then it gets its
+   * volume back, or goes on without. Clients stay away until the others have noticed it, since it would serve them.
+   */
+  private async missingVolume([founder, absent]: Replicas): Promise<void> {
+    const { status } = this.world;
+    await this.recover('before a volume is missing');
+    const { args } = founder;
+    absent.end('killed');
+    founder.args = args.toSpliced(args.indexOf('--join'), 2);
+    founder.host.admitsClients = false;
+    const old = this.wipe(founder, 'killed');
+    const isClaimed = ({ node }: Machine): boolean =>
+      node !== undefined &&
+      (node.modules.partsOf(foundingModule)?.founding.dispute !== undefined || topologyOf(node)?.members.length !== 1);
+    await this.until(() => isClaimed(founder), `${founder.name} is not claimed`);
+    founder.host.admitsClients = true;
+    const mend = status.note('missing volume', founder);
+    await this.outlast();
+    mend();
+    founder.args = args;
+    if (this.random.chance(0.5)) await this.bringBack(founder, old);
+    await this.untilHealed([founder]);
+  }
+
   // --- steps -------------------------------------------------------------------------------------------------------
+
+  /** Waits until the status has been checked. The outage may also spare the key with which that is found out. */
+  private async outlast(): Promise<void> {
+    const { loop, status } = this.world;
+    const [checks, untilUs] = [status.checks, loop.nowUs + LONG_OUTAGE_MS * 1000];
+    while (status.checks === checks && loop.nowUs < untilUs) await this.sleep(200, 200);
+  }
 
   /** Restarts the machine with an empty disk, and returns the old one. */
   private wipe(machine: Machine, ending: Ending): SimDisk {

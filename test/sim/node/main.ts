@@ -36,6 +36,8 @@ export interface NodeRunOptions extends OneFailureOptions {
   readonly purges: boolean;
   /** Runs in which features meet: combination.ts. */
   readonly combined: boolean;
+  /** Combined runs that all have wrong clocks: clock-mistakes.ts. */
+  readonly clocks?: boolean;
   /** Runs in which each key has a single replica. */
   readonly oneCopy?: boolean;
 }
@@ -51,7 +53,7 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
   const results: SceneResult[] = [];
   const linked = { seeds: 0, acknowledged: 0 };
   for (let seed = first; seed < first + seeds && performance.now() - startMs < seconds * 1000; seed++) {
-    if (combined && !oneFailure && options.nodes === undefined && hasLinkedCentres(seed)) {
+    if (combined && !oneFailure && options.clocks !== true && options.nodes === undefined && hasLinkedCentres(seed)) {
       const { wrong, acknowledged } = await runLinked(seed, trace);
       linked.seeds++;
       linked.acknowledged += acknowledged;
@@ -83,7 +85,8 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
   return failures === 0;
 }
 
-function modeOf({ combined, purges, oneCopy, oneFailure, fault }: NodeRunOptions): string {
+function modeOf({ combined, purges, oneCopy, oneFailure, fault, clocks }: NodeRunOptions): string {
+  if (clocks === true) return ' --combined --clocks';
   if (oneFailure === true) return ` --combined --one-failure${fault === undefined ? '' : ` --fault ${fault}`}`;
   return combined ? ' --combined' : purges ? ' --purges' : oneCopy === true ? ' --one-copy' : '';
 }
@@ -107,7 +110,7 @@ function sceneOf(seed: number, options: NodeRunOptions): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
   if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
   if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, nodes, options.fault) };
-  if (options.combined) return { seed, nodes, swarm: drawCombination(seed) };
+  if (options.combined) return { seed, nodes, swarm: drawCombination(seed, options.clocks) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
 }
 
@@ -183,6 +186,7 @@ function printSummary(
       `${total((r) => r.cuts)} cuts, ${total((r) => r.fatals)} failed disks, ${total((r) => r.injected)} faults, ${total((r) => r.misses)} cache misses; ` +
       `${total((r) => r.episodes)} episodes, ${total((r) => r.episodesWithJournal)} with a journal open; ${total((r) => r.ingested)} runs ingested; ` +
       `${total((r) => r.gatherings)} gatherings; ` +
+      `${total((r) => r.clockSteps)} steps of clocks, ${total((r) => r.statusChecks)} outages explained; ` +
       `${total((r) => r.segmentMerges)} merges of segments; ` +
       `${total((r) => r.virtualMs)} ms virtual, ${total((r) => r.events)} events in ${seconds.toFixed(1)} s, ` +
       `${cpuSeconds().toFixed(1)} s of CPU`,

@@ -39,6 +39,8 @@ export class Host {
   readonly isNode: boolean;
   hasPower = true;
   isFrozen = false;
+  /** If not, only nodes can connect to it, as when a load balancer has taken it out. */
+  admitsClients = true;
   readonly doors = new Map<number, Door>();
   readonly endpoints = new Set<Endpoint>();
   /** Shared by all reads of this host, as the real network's. */
@@ -228,7 +230,7 @@ class Call {
       }
       const door = to.doors.get(this.options.port);
       const backUs = network.delayUs(to, from);
-      if (door === undefined) {
+      if (door === undefined || !(to.admitsClients || from.isNode)) {
         network.injected.refused++;
         network.loop.post(backUs, () => this.fail('ECONNREFUSED'));
       } else network.loop.post(backUs, () => this.open(to, door));

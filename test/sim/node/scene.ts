@@ -61,6 +61,9 @@ import { type Offence, offencesOf, type Outage } from './one-failure.ts';
 import { ServicesCompany } from './services-company.ts';
 import { OneServerCompany } from './one-server-company.ts';
 import { FEW_AT_ONCE, RewritesCompany } from './rewrites-company.ts';
+import { ClockMistakes, YEAR_MS } from './clock-mistakes.ts';
+import { DeadlinesCompany } from './deadlines-company.ts';
+import { StatusWatch } from './status-watch.ts';
 import { abandonedCells } from './abandoned-cells.ts';
 
 export interface SceneOptions {
@@ -95,6 +98,9 @@ export interface SceneResult {
   /** Episodes that ran, and those that met an open journal. */
   readonly episodes: number;
   readonly episodesWithJournal: number;
+  readonly clockSteps: number;
+  /** The outages for which `kvorum status` was asked. */
+  readonly statusChecks: number;
   readonly segmentMerges: number;
   readonly crashes: number;
   readonly pauses: number;
@@ -131,6 +137,7 @@ const companyOf = {
   pieces: PiecesCompany,
   churn: ChurnCompany,
   rewrites: RewritesCompany,
+  deadlines: DeadlinesCompany,
   queries: QueriesCompany,
   policies: PoliciesCompany,
   cache: CacheCompany,
@@ -200,6 +207,8 @@ class Scene extends SimCluster {
   private readonly history = new History();
   private readonly trouble: Trouble;
   private readonly episodes: Episodes;
+  private readonly clocks: ClockMistakes;
+  private readonly status: StatusWatch;
   private readonly purging: Purging;
   private readonly failing: FailingNodes;
   private readonly callLog = new CallLog(this.loop);
@@ -221,7 +230,7 @@ class Scene extends SimCluster {
     const targets = this.machines.map(({ name }) => name);
     // It is a failure that starts the joining node.
     if (swarm.joins && swarm.failures !== undefined) targets.pop();
-    const world = {
+    const base = {
       loop: this.loop,
       network: this.network,
       history: this.history,
@@ -234,6 +243,9 @@ class Scene extends SimCluster {
       note: (event: string) => this.note(event),
       violation: (what: string) => this.violation(what),
     };
+    this.clocks = new ClockMistakes(base, root.split('clocks'));
+    this.status = new StatusWatch(base);
+    const world = { ...base, clocks: this.clocks, status: this.status };
     for (let index = 0; index < this.swarm.clients; index++) {
       this.clients.push(new SimClient(world, { name: `c${index + 1}`, random: root.split(`client ${index}`) }));
     }
@@ -360,6 +372,8 @@ class Scene extends SimCluster {
       this.loop.post(this.random.next() * swarm.runMs * 500, () => this.machines.at(-1)?.start());
     if (swarm.failures === undefined) this.trouble.start();
     if (swarm.purges) this.purging.start();
+    if (swarm.episodes.length > 0) this.status.start();
+    this.clocks.start();
     if (swarm.failures !== undefined) await this.loop.settle(this.failing.run(swarm.failures));
     else if (swarm.episodes.length > 0) await this.loop.settle(this.episodes.run());
     else await this.loop.advance(swarm.runMs);
@@ -510,7 +524,8 @@ class Scene extends SimCluster {
   }
 
   private judge(): void {
-    const spread = this.swarm.skewMs + this.swarm.jumpMs * 20 + (this.swarm.drift * this.loop.nowUs) / 1000;
+    const steps = this.clocks.outvotedUs === Infinity ? 0 : YEAR_MS;
+    const spread = steps + this.swarm.skewMs + this.swarm.jumpMs * 20 + (this.swarm.drift * this.loop.nowUs) / 1000;
     for (const [index, workload] of this.swarm.keys.entries()) {
       const { violation, undecided } = this.history.judge(keyName(workload, index), 2 * spread + 1);
       if (violation !== undefined) this.violation(violation);
@@ -566,6 +581,8 @@ class Scene extends SimCluster {
       unknown: this.history.count('unknown'),
       episodes: this.episodes.counts.episodes,
       episodesWithJournal: this.episodes.counts.withJournal,
+      clockSteps: this.clocks.steps,
+      statusChecks: this.status.checks,
       segmentMerges: this.machines.reduce((sum, { segmentMerges }) => sum + segmentMerges, 0),
       crashes: this.trouble.crashes,
       pauses: this.trouble.pauses,

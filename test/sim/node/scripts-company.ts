@@ -100,8 +100,8 @@ export class ScriptsCompany extends Company {
   }
 
   private async transfer(talker: Talker, commands: readonly (readonly string[])[]): Promise<void> {
-    // A full cache refuses the first write of a script, also within EXEC.
-    const told = await talker.ask(commands, { refusal: /^-ERR within EXEC: -OOM/ });
+    // A full cache or disk refuses the first write of a script, also within EXEC.
+    const told = await talker.ask(commands, { refusal: /^-ERR within EXEC: -(?:OOM|MISCONF)/ });
     if (told.kind === 'unknown') this.unknown++;
     if (told.kind !== 'done') return;
     const number = numberOf(Array.isArray(told.reply) ? told.reply[0] : told.reply);

@@ -40,6 +40,7 @@ export type CompanyName =
   | 'broadcasts'
   | 'one-server'
   | 'rewrites'
+  | 'deadlines'
   | 'cache';
 
 /** Faults that take several steps: see episodes.ts. */
@@ -53,7 +54,10 @@ export type EpisodeName =
   | 'backup'
   | 'spread'
   | 'lostDisk'
-  | 'twoLostDisks';
+  | 'twoLostDisks'
+  | 'fullDisks'
+  | 'disputedClocks'
+  | 'missingVolume';
 
 /** The ways in which a single node or link fails, and `stalls`, which hits all: see failing-nodes.ts. */
 export const failures = [
@@ -161,6 +165,8 @@ export interface Swarm {
   readonly drift: number;
   /** Clocks jump by up to this much; 0: never. */
   readonly jumpMs: number;
+  /** Whose clocks are set wrong by a second to a year: see clock-mistakes.ts. */
+  readonly wrongClocks?: 'minority' | 'any';
 }
 
 const PURGE_MARGINS_MS = [5, 50, 300];

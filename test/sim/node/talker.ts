@@ -40,6 +40,7 @@ export interface TalkerWorld {
   readonly callLog?: CallLog | undefined;
   /** The disks that have come back without their last writes, and have put out the node that replaced them. */
   readonly returnedDisks?: { count: number };
+  readonly clocks?: { readonly outvotedUs: number };
   isOpen(): boolean;
   note(event: string): void;
   violation(what: string): void;
