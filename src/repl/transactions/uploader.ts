@@ -3,7 +3,8 @@
  * (docs/design/large-values.md). The receiving side is replica/uploads.ts.
  *
  * Each part is read once and sent to all replicas, so the slowest one sets the pace. A replica that fails, falls silent or
- * becomes unhealthy is left behind, and later copies the row from the others.
+ * becomes unhealthy is left behind, and later copies the row from the others. This node is no exception, since its slow disk
+ * would keep the row locked for the clients of all nodes.
  *
  * Invariants:
  * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
@@ -136,7 +137,8 @@ class UploadRun {
     this.sendTo(receivers, this.newPart(uploaded));
     if (own !== undefined && cells !== undefined) {
       const upload = { row: name.row, id: name.id, epoch, generation: cells.generation, state: uploaded };
-      own.hasFailed = options.losses(cells.head) !== losses || !(await options.adopt(upload));
+      if (options.losses(cells.head) === losses) void options.adopt(upload).then(this.expectAnswer(own, 1));
+      else own.hasFailed = true;
     }
     return (await this.untilUnanswered(0)) ? uploaded : undefined;
   }
@@ -182,14 +184,22 @@ class UploadRun {
     const weight = Math.max(payload.length, Math.ceil(this.partBytes / 2));
     for (const target of targets) {
       if (target.hasFailed) continue;
-      target.unanswered += weight;
-      this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) => {
-        target.unanswered -= weight;
-        target.silentChecks = 0;
-        if (answer === undefined) target.hasFailed = true;
-        this.wake();
-      });
+      const answered = this.expectAnswer(target, weight);
+      this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) =>
+        answered(answer !== undefined),
+      );
     }
+  }
+
+  /** Counts `weight` as unanswered by the replica, until the returned function is called. */
+  private expectAnswer(target: Target, weight: number): (isStored: boolean) => void {
+    target.unanswered += weight;
+    return (isStored) => {
+      target.unanswered -= weight;
+      target.silentChecks = 0;
+      if (!isStored) target.hasFailed = true;
+      this.wake();
+    };
   }
 
   /**
@@ -214,8 +224,7 @@ class UploadRun {
       const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
       const areSilent = awaited.every(
-        ({ member, silentChecks }) =>
-          member !== view.self && silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS),
+        ({ member, silentChecks }) => silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS),
       );
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;

@@ -184,6 +184,23 @@ scenario('every replica fsyncs an upload before its commit, also under appendfsy
   assert.deepEqual(haveSynced(), [true, true, true]);
 });
 
+scenario("a long write does not keep its key locked for the slow disk of its client's node", async (seed) => {
+  const stage = await open(3, seed);
+  const { loop } = stage;
+  await stage.ask(0, ...SCORES);
+  const { log } = must(stage.machines[0]?.node, 'it serves').server.keyspace.store;
+  const sync = mock.method(log, 'sync', () => new Promise<void>((resolve) => void loop.post(8_000_000, resolve)));
+  const trimmed = stage.begin(0, ...TRIM);
+  await stage.until(() => sync.mock.callCount() > 0, 'the upload waits for the disk');
+  const sinceMs = loop.nowUs / 1000;
+  assert.equal(await stage.ask(2, 'ZADD', 'z', '0', 'later'), ':1');
+  assert.ok(loop.nowUs / 1000 - sinceMs < 1_500);
+  assert.equal(await loop.settle(trimmed), `:${SIZE / 2}`);
+  sync.mock.restore();
+  for (const node of [0, 1, 2]) assert.equal(await stage.ask(node, 'ZCARD', 'z'), `:${SIZE / 2 + 1}`);
+  assert.deepEqual([...(await abandonedCells(stage)), ...stage.violations], []);
+});
+
 scenario('under a lease, a replica that has missed an upload fetches it when its vote is needed', async (seed) => {
   const stage = await open(3, seed);
   const partsAt = (node: number): NonNullable<ReturnType<typeof clusterOf>> =>
