@@ -91,6 +91,8 @@ export interface RunDeps {
   readonly self: number;
   /** Returns the deadline of a command that starts now, on the coordinator's clock. */
   deadlineMs(): number;
+  /** Resolves when other commands have run. */
+  readonly rest: () => Promise<void>;
   /** Whether a majority of the key's replicas is healthy. */
   hasMajority(row: RowName): boolean;
   /** Whether the command is known not to write, for example a script with the flag `no-writes`. */

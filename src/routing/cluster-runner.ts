@@ -1,6 +1,6 @@
 /** Builds the parts that run commands in a cluster, and has what they share. Commands arrive through cluster-router.ts. */
 
-import { sleep } from '../env/env.ts';
+import { sleep, tickEnd } from '../env/env.ts';
 import { latin1 } from '../util/bytes.ts';
 import type { Policy } from '../schema/policy.ts';
 import type { ClusterView } from '../cluster/cluster-view.ts';
@@ -329,6 +329,8 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       discardedWrites: levelRunner.ledger.count,
     };
   }
+
+  readonly rest = (): Promise<void> => tickEnd(this.server.env.timers);
 
   /** Returns the deadline of a command that starts now, on the coordinator's clock. */
   deadlineMs(): number {

@@ -7,6 +7,7 @@ import { joinedRun, onlyRun, type Run } from '../dispatch/effects/run.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { MAX_STATE_BYTES } from '../keyspace/state/row-state.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
+import { writeLength } from '../repl/register/row-writes.ts';
 import type { Lacking } from '../repl/transactions/transaction-run.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
 import { budget } from '../util/budget.ts';
@@ -19,9 +20,6 @@ const MAX_KEYS = 1_000_000;
 const HEAP_BYTES_PER_KEY = 4_000;
 
 const NO_STATES: States = new Map();
-
-/** What a write takes in a transaction record besides its key and its state. */
-const WRITE_BYTES = 9;
 
 export class KeyParts {
   private readonly handler: RowHandler;
@@ -83,7 +81,7 @@ export class KeyParts {
       runs.push(onlyRun(made.ran));
       for (const [row, state] of made.writes) {
         writes.set(row, state);
-        bytes += WRITE_BYTES + row.length + (state?.length ?? 0);
+        bytes += writeLength(row, state);
       }
     }
     if (bytes > MAX_STATE_BYTES)

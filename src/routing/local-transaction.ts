@@ -1,5 +1,6 @@
 /** Runs the commands of a transaction at this node, by two-phase commit, for one of its own clients or for another node. */
 
+import { forEachInSlices } from '../util/in-slices.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { type Version, ZERO_VERSION } from '../keyspace/versions/version.ts';
 import type { Guess } from '../repl/transactions/row-guesses.ts';
@@ -82,11 +83,11 @@ export class LocalTransaction {
   }
 
   /** Returns the last runs of the commands, and the written keys with their versions. */
-  reply(): TransactionReply {
+  async reply(): Promise<TransactionReply> {
     const { ran, changed } = this.last;
-    const { told, calls } = this.options;
+    const { deps, told, calls } = this.options;
     const written = new Map<RowName, Version>();
-    for (const row of changed.keys()) written.set(row, this.versions.get(row) ?? ZERO_VERSION);
+    await forEachInSlices(changed.keys(), deps.rest, (row) => written.set(row, this.versions.get(row) ?? ZERO_VERSION));
     return { ran: told?.isCompact === false ? forEachCommand(ran, calls.length) : ran, written };
   }
 
@@ -198,6 +199,8 @@ export class LocalTransaction {
    */
   private async mayCommit(told: ServedTransaction, lock: RowLock): Promise<boolean> {
     const { changed, ran } = this.last;
-    return (changed.size === 0 && !hasAnnouncements(ran, told.isCompact)) || (await told.mayCommit(lock, this.reply()));
+    return (
+      (changed.size === 0 && !hasAnnouncements(ran, told.isCompact)) || (await told.mayCommit(lock, await this.reply()))
+    );
   }
 }

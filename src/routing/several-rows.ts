@@ -5,6 +5,7 @@
  * A script or SORT may name further keys while it runs. The command then runs again with those keys added.
  */
 
+import { forEachInSlices, SLICE_ITEMS } from '../util/in-slices.ts';
 import { type Level, QUORUM } from '../repl/coordinator/level.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { MAX_ROWS } from '../repl/transactions/transaction.ts';
@@ -198,7 +199,7 @@ export class SeveralRows {
   async change(client: Client, command: Command, args: Args, beyond: Beyond): Promise<Run> {
     const { database } = client;
     const call = { command, args, database };
-    const rows = this.rowsOf(call);
+    const rows = args.count > SLICE_ITEMS ? await this.rowsInSlices(call) : this.rowsOf(call);
     const [row] = rows.keys();
     const readOnly = this.oneKeyReadOf(call);
     if (readOnly !== undefined && row !== undefined && beyond(row) === undefined) {
@@ -239,6 +240,15 @@ export class SeveralRows {
   rowsOf({ command, args, database }: RowCommand): MarkedRows {
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const i of keyIndexes(command, args)) rows.set(this.runs.rowAt(database, args, i), NO_MARKS);
+    return rows;
+  }
+
+  private async rowsInSlices({ command, args, database }: RowCommand): Promise<MarkedRows> {
+    const { runs } = this;
+    const rows = new Map<RowName, readonly RowMark[]>();
+    await forEachInSlices(keyIndexes(command, args), runs.rest, (i) =>
+      rows.set(runs.rowAt(database, args, i), NO_MARKS),
+    );
     return rows;
   }
 

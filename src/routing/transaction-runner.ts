@@ -5,6 +5,7 @@
 
 import type { Answer } from '../cluster/bus.ts';
 import { ByteReader, DamagedError } from '../util/byte-cursor.ts';
+import { forEachInSlices } from '../util/in-slices.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { type Level, levelText } from '../repl/coordinator/level.ts';
 import { encodePostponed, type TrackedRequest } from '../repl/forwarding/tracked-request.ts';
@@ -416,10 +417,12 @@ export class TransactionRunner {
     });
     client.wholeAnswers = undefined;
     switch (outcome) {
-      case 'committed':
-        this.noteUndeclared(rows, local.last.changed.keys());
+      case 'committed': {
         this.server.publisher.announce(local.last.ran, told?.isCompact);
-        return local.deadlineMs > deadlineMs ? { ...local.reply(), hadMoreTime: true } : local.reply();
+        await this.noteUndeclared(rows, local.last.changed.keys());
+        const reply = await local.reply();
+        return local.deadlineMs > deadlineMs ? { ...reply, hadMoreTime: true } : reply;
+      }
       case 'leased':
         return LEASED;
       case 'stale':
@@ -433,8 +436,11 @@ export class TransactionRunner {
     }
   }
 
-  private noteUndeclared(declared: MarkedRows, written: Iterable<RowName>): void {
-    const undeclared = [...written].filter((row) => !declared.has(row));
+  private async noteUndeclared(declared: MarkedRows, written: Iterable<RowName>): Promise<void> {
+    const undeclared: RowName[] = [];
+    await forEachInSlices(written, this.runs.rest, (row) => {
+      if (!declared.has(row)) undeclared.push(row);
+    });
     if (undeclared.length > 0) this.runs.relay.leases?.starter.noteUndeclared([...declared.keys(), ...undeclared]);
   }
 }

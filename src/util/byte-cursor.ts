@@ -31,9 +31,9 @@ export class ByteWriter {
   private bytes: Uint8Array;
   private end = 0;
 
-  /** `capacity` is the room to begin with, in bytes. */
-  constructor(capacity = FIRST_BYTES) {
-    this.bytes = pooledBytes(capacity);
+  /** `room` is the memory to begin with, or its size in bytes. The writer moves to other memory if it needs more. */
+  constructor(room: number | Uint8Array = FIRST_BYTES) {
+    this.bytes = typeof room === 'number' ? pooledBytes(room) : room;
   }
 
   get length(): number {

@@ -14,7 +14,7 @@ import { type Bytes, latin1 } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter } from '../../util/byte-cursor.ts';
 import type { Batch } from '../../engine/store.ts';
 import type { RowName } from './row-name.ts';
-import { LOCK_BYTES, readLock, type RowLock, writeLock } from '../state/row-lock.ts';
+import { isSameLock, LOCK_BYTES, readLock, type RowLock, writeLock } from '../state/row-lock.ts';
 import type { Head } from './head.ts';
 import { localKey } from './row-key.ts';
 
@@ -26,10 +26,12 @@ export class LockedRows {
   private readonly locks = new Map<RowName, RowLock>();
   /** Whether the stored record names any row. */
   private isStored = false;
+  /** The lock that was noted last. The rows of one transaction share the object. */
+  private last: RowLock = readLock(new Uint8Array(LOCK_BYTES), 0);
 
   /** Records that the row with the head key key[start, end) now has this head. */
   note(key: Bytes, start: number, end: number, { lock }: Head): void {
-    if (lock !== undefined) this.locks.set(latin1(key, start, end), readLock(lock, 0));
+    if (lock !== undefined) this.locks.set(latin1(key, start, end), this.shared(readLock(lock, 0)));
     else if (this.locks.size > 0) this.locks.delete(latin1(key, start, end));
   }
 
@@ -47,22 +49,34 @@ export class LockedRows {
   put(batch: Batch): void {
     if (this.locks.size === 0 && !this.isStored) return;
     this.isStored = this.locks.size > 0;
-    batch.put(LOCKS_KEY, writeLocks(new ByteWriter(), this.locks).finish());
+    let length = 4;
+    for (const row of this.locks.keys()) length += 4 + row.length + LOCK_BYTES;
+    // The record is written in place, because that of a DEL of very many keys has tens of megabytes.
+    const at = batch.reservePut(LOCKS_KEY.length, length);
+    batch.bytes.set(LOCKS_KEY, at);
+    writeLocks(new ByteWriter(batch.bytes.subarray(at + LOCKS_KEY.length)), this.locks);
   }
 
   /** Adds the stored entries to those that replay has found. Throws `DamagedError`. */
   load(stored: Uint8Array): void {
     const locks = readLocks(new ByteReader(stored));
     this.isStored = locks.size > 0;
-    for (const [row, lock] of locks) if (!this.locks.has(row)) this.locks.set(row, lock);
+    for (const [row, lock] of locks) if (!this.locks.has(row)) this.locks.set(row, this.shared(lock));
+  }
+
+  private shared(lock: RowLock): RowLock {
+    if (!isSameLock(lock, this.last) || lock.deadlineMs !== this.last.deadlineMs) this.last = lock;
+    return this.last;
   }
 }
 
 export function writeLocks(writer: ByteWriter, locks: Locks): ByteWriter {
   const bytes = new Uint8Array(LOCK_BYTES);
   writer.u32(locks.size);
+  let encoded: RowLock | undefined;
   for (const [row, lock] of locks) {
-    writeLock(bytes, 0, lock);
+    if (lock !== encoded) writeLock(bytes, 0, lock);
+    encoded = lock;
     writer.name(row).raw(bytes);
   }
   return writer;

@@ -83,6 +83,18 @@ export function readDecidedWrites(reader: ByteReader): DecidedWrites {
   return writes;
 }
 
+/** Returns how many bytes `writeWrites` writes, unless the writer is compact. */
+export function writesLength(writes: DecidedWrites): number {
+  if (writes instanceof EncodedWrites) return writes.bytes.length;
+  let length = 4;
+  for (const [row, state] of writes) length += writeLength(row, state);
+  return length;
+}
+
+export function writeLength(row: RowName, state: Uint8Array | undefined): number {
+  return 4 + row.length + 1 + (state === undefined ? 0 : 4 + state.length);
+}
+
 export function writeWrites(writer: ByteWriter, writes: DecidedWrites): void {
   if (writes instanceof EncodedWrites) {
     writer.raw(writes.bytes);

@@ -13,7 +13,9 @@
  *   flight could remove the second lock, and another write could then change the row before the commit.
  */
 
+import { pushAll } from '../../util/arrays.ts';
 import { assert } from '../../util/assert.ts';
+import { pooledCopy } from '../../util/bytes.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import type { ElementsSent, ReadOutcome } from '../coordinator/row-tasks.ts';
 import type { ChangeOutcome, Held } from '../register/register-deps.ts';
@@ -66,23 +68,34 @@ export const ROWS_IN_FLIGHT = 4 * ROWS_PER_TICK;
 /** After this long, `onAll` goes on beside steps that have not ended, since their rows may be unreachable. */
 const WINDOW_WAIT_MS = 1_000;
 
+const MAX_PACKED_BYTES = 1_024;
+
 /** Starts `work` on every row in order, over several ticks if there are many, and waits for all results. */
 export async function onAll<T>(
   deps: Pick<LockingDeps, 'sleep'>,
   rows: readonly RowName[],
   work: (row: RowName, i: number) => Promise<T>,
 ): Promise<T[]> {
-  const begun: Promise<T>[] = [];
-  for (const [i, row] of rows.entries()) {
-    if (i > 0 && i % ROWS_PER_TICK === 0) {
-      const first = i - ROWS_IN_FLIGHT;
-      if (first >= 0)
-        await Promise.race([Promise.all(begun.slice(first, first + ROWS_PER_TICK)), deps.sleep(WINDOW_WAIT_MS)]);
-      await deps.sleep(0);
-    }
-    begun.push(work(row, i));
+  if (rows.length <= ROWS_PER_TICK) return Promise.all(rows.map((row, i) => work(row, i)));
+  // A promise for each tick, instead of for each row, is all that stays in memory until the end.
+  const begun: Promise<T[]>[] = [];
+  for (let first = 0; first < rows.length; first += ROWS_PER_TICK) {
+    const oldest = begun[(first - ROWS_IN_FLIGHT) / ROWS_PER_TICK];
+    if (oldest !== undefined) await Promise.race([oldest, deps.sleep(WINDOW_WAIT_MS)]);
+    if (first > 0) await deps.sleep(0);
+    begun.push(Promise.all(rows.slice(first, first + ROWS_PER_TICK).map((row, i) => work(row, first + i))));
   }
-  return Promise.all(begun);
+  const results: T[] = [];
+  for (const each of await Promise.all(begun)) pushAll(results, each);
+  return results;
+}
+
+/**
+ * Copies a small state next to the others of its batch. It would otherwise keep a whole pool of spent messages in memory,
+ * for as long as a transaction on very many rows lasts.
+ */
+function packed(state: Uint8Array | undefined): Uint8Array | undefined {
+  return state === undefined || state.length > MAX_PACKED_BYTES ? state : pooledCopy(state);
 }
 
 export interface LockingDeps {
@@ -349,9 +362,7 @@ export class RowLocking {
         }
       } else if (reply.kind !== 'locked') return 'stale';
       else if (busyAt >= 0) behind.push(row);
-      else {
-        locked.set(row, reply.state, outcome.version);
-      }
+      else locked.set(row, batch.length === ROWS_IN_FLIGHT ? packed(reply.state) : reply.state, outcome.version);
     }
     if (busyAt < 0) return batch.length;
     if (behind.length > 0 && !(await this.release(behind, wanted))) return 'aborted';

@@ -21,23 +21,30 @@
  */
 
 import { unreachable } from '../../util/assert.ts';
+import { EMPTY } from '../../util/bytes.ts';
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import { markOfState } from '../../keyspace/state/given-rows.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import {
   decodeRowState,
-  encodeRowState,
   isLockedState,
   lockedState,
   lockOfState,
+  newRowState,
   unlockedState,
 } from '../../keyspace/state/row-state.ts';
 import { isUploaded } from '../../keyspace/state/row-upload.ts';
 import { installedState, writtenState } from './row-rebase.ts';
-import { type DecidedWrites, readDecidedWrites, type Writes, writeWrites } from '../register/row-writes.ts';
+import {
+  type DecidedWrites,
+  readDecidedWrites,
+  type Writes,
+  writesLength,
+  writeWrites,
+} from '../register/row-writes.ts';
 import type { Whole } from '../coordinator/row-tasks.ts';
-import { compareVersions, type Version } from '../../keyspace/versions/version.ts';
+import { compareVersions, type Version, VERSION_BYTES } from '../../keyspace/versions/version.ts';
 import { putVersion, takeVersion } from '../../keyspace/versions/version-codec.ts';
 import { isRowChanged, type RowMark } from '../../keyspace/rows/row.ts';
 
@@ -123,8 +130,8 @@ export function applyRowOp(
       const standing = decisionAt(state, op.lock);
       if (standing !== 'undecided')
         return { state, result: standing === 'over' ? OVER : { kind: 'decided', decision: standing } };
-      const value = encodeDecision(op.lock.id, op.decision);
-      const decided = encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified: ballot, value });
+      const header = newRowState({ type: rowType.STRING, expiresAtMs: 0, modified: ballot }, 0);
+      const decided = encodeDecision(op.lock.id, op.decision, header);
       return { state: decided, result: { kind: 'decided', decision: op.decision } };
     }
     case 'look':
@@ -179,12 +186,14 @@ export function decisionAt(state: Uint8Array | undefined, { id }: RowLock): Deci
 
 const decisionTag = { committed: 1, aborted: 2 } as const;
 
-export function encodeDecision(id: Version, decision: Decision): Uint8Array {
-  const writer = new ByteWriter();
-  writer.u8(decisionTag[decision.kind]);
+/** The result begins with `header`. It is allocated once, because the writes can take tens of megabytes. */
+export function encodeDecision(id: Version, decision: Decision, header: Uint8Array = EMPTY): Uint8Array {
+  const writes = decision.kind === 'committed' ? decision.writes : NO_WRITES;
+  const writer = new ByteWriter(header.length + 1 + VERSION_BYTES + writesLength(writes));
+  writer.raw(header).u8(decisionTag[decision.kind]);
   putVersion(writer, id);
-  writeWrites(writer, decision.kind === 'committed' ? decision.writes : NO_WRITES);
-  return writer.finish();
+  writeWrites(writer, writes);
+  return writer.written();
 }
 
 const NO_WRITES: Writes = new Map();

@@ -46,6 +46,7 @@
 import { Lifetime } from '../../background/lifetime.ts';
 import { Backoff, retryMs } from '../../background/retry.ts';
 import { assert } from '../../util/assert.ts';
+import { SLICE_ITEMS } from '../../util/in-slices.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type { ReadOutcome } from '../coordinator/coordinator.ts';
 import { type RowName } from '../../keyspace/rows/row-name.ts';
@@ -73,7 +74,7 @@ import type { RowMark } from '../../keyspace/rows/row.ts';
 import type { InParts, Lacking, TransactionOutcome, TransactionRun } from './transaction-run.ts';
 import type { GivenCells } from '../../keyspace/rows/row-source.ts';
 import { runReading, type StillRows } from './reading-transaction.ts';
-import { deadlineOf, SORTED_AT_ONCE, sortedNames, WantedLocks } from './wanted-locks.ts';
+import { copiedRows, deadlineOf, sortedNames, WantedLocks } from './wanted-locks.ts';
 import { firstLifetimeMs, MAX_LOCK_MS, nextLifetimeMs, STEP_ROUND_TRIPS } from './lock-lifetime.ts';
 
 /** The timeout of one write that finishes a transaction in the background, such as the removal of a lock. */
@@ -236,7 +237,8 @@ export class Transactions {
     ahead?: LockedAhead,
   ): Promise<TransactionOutcome> {
     const { deps } = this;
-    const rows = new Map(transaction.rows);
+    const declared = transaction.rows;
+    const rows = declared.size > SLICE_ITEMS ? await copiedRows(deps, declared) : new Map(declared);
     let lockMs = transaction.inParts === undefined ? this.firstLockMs() : MAX_LOCK_MS;
     const beganMs = deps.nowMs();
     let ticket = entered;
@@ -249,7 +251,7 @@ export class Transactions {
         ticket.leave();
         return 'leased';
       }
-      const known = { ...transaction, rows, declared: transaction.rows, ticket };
+      const known = { ...transaction, rows, declared, ticket };
       const scouted = mayScout ? await this.scout(known) : undefined;
       // An attempt without rows does not run the commands, so it would report a commit that has no replies.
       if (mayScout && scouted === undefined && rows.size === 0) {
@@ -333,7 +335,7 @@ export class Transactions {
     const { deps } = this;
     const { rows, inParts } = known;
     const leave = (): void => known.ticket.leave();
-    const names = rows.size > SORTED_AT_ONCE ? await sortedNames(deps, rows.keys()) : [...rows.keys()].sort();
+    const names = rows.size > SLICE_ITEMS ? await sortedNames(deps, rows.keys()) : [...rows.keys()].sort();
     if (names.length === 0) {
       leave();
       return 'committed';
@@ -571,7 +573,7 @@ export class Transactions {
     await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));
     if (this.life.isOver) return;
     const acknowledged = this.deps.acknowledged?.(lock);
-    this.records.release(record, bytesOf(decision) > MAX_KEPT_BYTES ? this.empty(lock, acknowledged) : acknowledged);
+    this.records.release(record, isTooLargeToKeep(decision) ? this.empty(lock, acknowledged) : acknowledged);
   }
 
   /**
@@ -743,8 +745,9 @@ export class Transactions {
   }
 }
 
-function bytesOf(decision: Decision): number {
+function isTooLargeToKeep(decision: Decision): boolean {
+  if (decision.kind !== 'committed') return false;
   let bytes = 0;
-  if (decision.kind === 'committed') for (const [, state] of decision.writes) bytes += state?.length ?? 0;
-  return bytes;
+  for (const [, state] of decision.writes) if ((bytes += state?.length ?? 0) > MAX_KEPT_BYTES) return true;
+  return false;
 }

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { WritePace } from '../../../src/dispatch/write-pace.ts';
 import { must } from '../../../src/util/assert.ts';
+import { SLICE_ITEMS } from '../../../src/util/in-slices.ts';
 import { abandonedCells } from './abandoned-cells.ts';
 import { together } from './company.ts';
 import { clusterOf, hasJournalFor, rowOf } from './inside.ts';
@@ -21,7 +22,8 @@ const MOST_WRITTEN = 2_100;
 type Words = readonly string[];
 
 const NUMBERS = Array.from({ length: SIZE }, (_, i) => `${i + 1}`);
-const KEYS = NUMBERS.map((number) => `cache:${number}`);
+/** They fill more than one slice of the loops over a transaction's keys. */
+const KEYS = Array.from({ length: SLICE_ITEMS + 100 }, (_, i) => `cache:${i}`);
 const SCORES: Words = ['ZADD', 'z', ...NUMBERS.flatMap((number) => [number, number])];
 const TRIM: Words = ['ZREMRANGEBYSCORE', 'z', '0', `${SIZE / 2}`];
 const APPEND = `for i = 1, ${SIZE} do redis.call('XADD', KEYS[1], i, 'f', i) end`;
