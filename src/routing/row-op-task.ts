@@ -2,6 +2,7 @@
 
 import { ByteReader, DamagedError } from '../util/byte-cursor.ts';
 import { pooledCopy } from '../util/bytes.ts';
+import type { ClusterView } from '../cluster/cluster-view.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Env } from '../env/env.ts';
 import type { Coordinator, Whole } from '../repl/coordinator/coordinator.ts';
@@ -10,7 +11,7 @@ import type { ForwardFailure, ForwardTask } from '../repl/forwarding/forward.ts'
 import { type DirectTask, type ElementsNeeded, onlyLearner } from '../repl/coordinator/row-tasks.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
-import { applyRowOp, type RowOp, type RowOpResult } from '../repl/transactions/row-op.ts';
+import { applyRowOp, neededResult, type RowOp, type RowOpResult } from '../repl/transactions/row-op.ts';
 import { decodeRowOpResult, encodeRowOpResult } from '../repl/transactions/row-op-codec.ts';
 import { LockWaiters } from '../repl/transactions/lock-waiters.ts';
 import { wholeLength } from '../keyspace/state/row-delta.ts';
@@ -19,12 +20,13 @@ import { lacksCells } from '../keyspace/state/row-upload.ts';
 import type { Version } from '../keyspace/versions/version.ts';
 import { beginAnswer, encodeFailure, NOT_BEGUN, outcomeOf } from './codecs/forward-codec.ts';
 import { readReplyValue, writeReplyValue } from './codecs/reply-codec.ts';
+import type { Capability } from '../schema/capabilities.ts';
 import type { StepWrite } from './route.ts';
 
 export function answerTo(op: RowOp, outcome: ChangeOutcome<RowOpResult>): Uint8Array {
   if (outcome.kind !== 'done') return encodeFailure(outcome);
   const out = beginAnswer(outcome.version, false);
-  writeReplyValue(out, encodeRowOpResult(outcome.reply, op.lock.id));
+  writeReplyValue(out, encodeRowOpResult(neededResult(op, outcome.reply), op.lock.id));
   return pooledCopy(out.written());
 }
 
@@ -59,6 +61,7 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
   readonly row: RowName;
   readonly deadlineMs: number;
   isFastPathDeclined: boolean;
+  needs: Capability | undefined = undefined;
   private readonly deps: OpTaskDeps;
   private hasWaited = false;
   /**
@@ -83,6 +86,14 @@ export class OpTask implements DirectTask, ForwardTask, StepWrite {
     this.row = options.row;
     this.deadlineMs = options.deadlineMs;
     this.ended = options.ended;
+  }
+
+  /** Returns the op in a form that the member understands, and notes what that form `needs`. */
+  opFor(member: MemberId, view: Pick<ClusterView, 'supports'>): RowOp {
+    const { op } = this;
+    if (op.kind !== 'decide' || op.isBrief !== true) return op;
+    this.needs = view.supports(member, 'brief-decisions') ? 'brief-decisions' : undefined;
+    return this.needs === undefined ? { ...op, isBrief: false } : op;
   }
 
   passOn(): void {

@@ -10,6 +10,7 @@
 import { utf8 } from '../util/bytes.ts';
 import type { Answer } from '../cluster/bus.ts';
 import { METHOD_FAILED } from '../cluster/bus-method.ts';
+import type { ClusterView } from '../cluster/cluster-view.ts';
 import { DamagedError } from '../util/byte-cursor.ts';
 import { type Env, tickEnd } from '../env/env.ts';
 import { type RowName, slotOfRow } from '../keyspace/rows/row-name.ts';
@@ -30,6 +31,7 @@ export interface TransactionStepsOptions {
   readonly coordinator: Coordinator;
   readonly forwarder: Forwarder;
   readonly routeView: RouteView;
+  readonly view: Pick<ClusterView, 'supports'>;
   readonly waiters: LockWaiters;
 }
 
@@ -111,8 +113,8 @@ export class TransactionSteps implements OpTaskDeps {
   };
 
   private followRoute(task: OpTask): void {
-    const { forwarder, routeView } = this.options;
-    const { row, op, deadlineMs } = task;
+    const { forwarder, routeView, view } = this.options;
+    const { row, deadlineMs } = task;
     const { path, forwardTo } = route(task, routeView);
     // A step that another node has forwarded is never forwarded again.
     const mayForward = task.asked === undefined;
@@ -120,7 +122,7 @@ export class TransactionSteps implements OpTaskDeps {
     else if (forwardTo === undefined || !mayForward) task.runInLine();
     else {
       const leftMs = deadlineMs - this.coordinator.nowMs();
-      const payload = encodeRowOp(row, op, leftMs, forwarder.learnerFor(slotOfRow(row)));
+      const payload = encodeRowOp(row, task.opFor(forwardTo, view), leftMs, forwarder.learnerFor(slotOfRow(row)));
       forwarder.forward(forwardTo, row, payload, task, deadlineMs);
     }
   }

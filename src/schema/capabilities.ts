@@ -112,6 +112,8 @@ const FIRST_RELEASE = {
   followers: 'faebcdce',
   /** Reads lists whose positions have gaps and fractions: commands/collections/list-layout.ts. */
   'list-gaps': 'next',
+  /** Answers the decision of a transaction without its writes, if it is asked to: repl/transactions/row-op-codec.ts. */
+  'brief-decisions': 'next',
   /** Takes commands in the compact form, and returns their effects with their replies: routing/codecs/run-codec.ts. */
   effects: 'next',
   ...FAMILY_FEATURES,

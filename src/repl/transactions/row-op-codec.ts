@@ -3,7 +3,8 @@
  *
  * ```
  * request   u8 format (2) | u32 ms left | u32 the sender, if it is a learner | u32 length, row
- *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look by reference, 6 fence | 24 bytes lock, then by op:
+ *           u8 op: 1 lock, 2 apply, 3 decide, 4 look, 5 look by reference, 6 fence, 7 decide briefly
+ *           | 24 bytes lock, then by op:
  *           lock     u8 flags: 1 waits, 2 by reference, 4 whole
  *                    u8 watched versions, each: u8 live | u64 stamp | u32 actor
  *           apply    u8 0 no write, 1 a write without a state, 2 a write | the state, to the end
@@ -11,6 +12,8 @@
  * answer    as in routing/codecs/forward-codec.ts; done: u8 1 | u64 stamp | u32 actor | result
  * result    u8 1 locked | state, if any   2 busy | 24 bytes lock   3 stale   4 applied   5 decided | decision   6 over
  * ```
+ *
+ * The result of `decide briefly` has no writes. That op needs the capability `brief-decisions`.
  *
  * A result omits a large collection's elements, and only refers to the coordinator's copy, in two cases: the request
  * asked for that, or the collection exceeds a few kilobytes and was not requested whole. Decoding a message
@@ -33,7 +36,7 @@ import { FENCE, APPLIED, decodeDecision, encodeDecision, OVER, type RowOp, type 
 /** The first byte of a forwarded step of two-phase commit. It distinguishes the step from a forwarded command. */
 export const ROW_OP_FORMAT = 2;
 
-const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5, fence: 6 } as const;
+const opTag = { lock: 1, apply: 2, decide: 3, look: 4, lookByReference: 5, fence: 6, decideBriefly: 7 } as const;
 const resultTag = { locked: 1, busy: 2, stale: 3, applied: 4, decided: 5, over: 6 } as const;
 const WAITS = 1;
 const BY_REFERENCE = 2;
@@ -113,6 +116,8 @@ function readOp(reader: ByteReader, tag: number, held: RowLock): RowOp {
     }
     case opTag.decide:
       return { kind: 'decide', lock: held, decision: decodeDecision(reader.raw(reader.left)).decision };
+    case opTag.decideBriefly:
+      return { kind: 'decide', lock: held, decision: decodeDecision(reader.raw(reader.left)).decision, isBrief: true };
     case opTag.look:
     case opTag.lookByReference:
     case opTag.fence:
@@ -164,6 +169,7 @@ export function decodeRowOpResult(bytes: Uint8Array): RowOpResult {
 }
 
 function tagOf(op: RowOp): number {
+  if (op.kind === 'decide' && op.isBrief === true) return opTag.decideBriefly;
   if (op.kind !== 'look' || op.byReference !== true) return opTag[op.kind];
   return op.isFence === true ? opTag.fence : opTag.lookByReference;
 }

@@ -55,6 +55,8 @@ export type Decision = { readonly kind: 'committed'; readonly writes: DecidedWri
 
 export const ABORTED: Decision = { kind: 'aborted' };
 
+const NO_WRITES: Writes = new Map();
+
 export type RowOp =
   /**
    * Locks the row. `marks` are the versions that WATCH recorded. With `waits`, the row's coordinator may wait briefly
@@ -73,7 +75,8 @@ export type RowOp =
       readonly whole?: boolean;
     }
   | { readonly kind: 'apply'; readonly lock: RowLock; readonly write: RowWrite | undefined }
-  | { readonly kind: 'decide'; readonly lock: RowLock; readonly decision: Decision }
+  /** With `isBrief`, the caller needs only the kind of the decision, and the result may lack its writes. */
+  | { readonly kind: 'decide'; readonly lock: RowLock; readonly decision: Decision; readonly isBrief?: boolean }
   | { readonly kind: 'look'; readonly lock: RowLock; readonly byReference?: boolean; readonly isFence?: boolean };
 
 /** The new state of a row. */
@@ -141,6 +144,13 @@ export function applyRowOp(
   }
 }
 
+/** Returns as much of a step's result as its caller needs. */
+export function neededResult(op: RowOp, result: RowOpResult): RowOpResult {
+  if (op.kind !== 'decide' || op.isBrief !== true) return result;
+  const isCommitted = result.kind === 'decided' && result.decision.kind === 'committed';
+  return isCommitted ? { kind: 'decided', decision: { kind: 'committed', writes: NO_WRITES } } : result;
+}
+
 /**
  * The default for the `whole` parameter of `applyRowOp`. It expands nothing, so it suits only states that are never
  * deltas.
@@ -195,8 +205,6 @@ export function encodeDecision(id: Version, decision: Decision, header: Uint8Arr
   writeWrites(writer, writes);
   return writer.written();
 }
-
-const NO_WRITES: Writes = new Map();
 
 export function decodeDecision(bytes: Uint8Array): { readonly id: Version; readonly decision: Decision } {
   const reader = new ByteReader(bytes);

@@ -490,7 +490,7 @@ export class Transactions {
     assert(record.slot === lock.slot && record.number === lock.lane, 'the locks name the record that decides');
     const proposed = await this.deps.change(
       transactionRecordRow(lock),
-      { kind: 'decide', lock, decision: { kind: 'committed', writes } },
+      { kind: 'decide', lock, decision: { kind: 'committed', writes }, isBrief: true },
       deadlineMs,
     );
     const outcome = proposed.kind === 'uncertain' ? await this.decidedBy(lock, deadlineMs) : proposed;
@@ -523,15 +523,15 @@ export class Transactions {
   }
 
   /**
-   * Aborts the lock's transaction if it is undecided, and returns what its transaction record then says. Retries until
-   * the deadline, and then returns `uncertain`.
+   * Aborts the lock's transaction if it is undecided, and returns what its transaction record then says, perhaps without
+   * the writes. Retries until the deadline, and then returns `uncertain`.
    */
   async decidedBy(lock: RowLock, deadlineMs: number): Promise<ChangeOutcome<RowOpResult>> {
     const { deps } = this;
     while (!this.life.isOver && deps.nowMs() < deadlineMs) {
       const outcome = await deps.change(
         transactionRecordRow(lock),
-        { kind: 'decide', lock, decision: ABORTED },
+        { kind: 'decide', lock, decision: ABORTED, isBrief: true },
         deadlineMs,
       );
       if (outcome.kind === 'done') return outcome;
@@ -548,7 +548,7 @@ export class Transactions {
     writes: Writes,
   ): Promise<void> {
     for (const backoff = new Backoff({ firstMs: retryMs.REQUEST, maxMs: retryMs.OUTAGE }); !this.life.isOver;) {
-      const decision = await this.abortIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS);
+      const decision = await this.abortIfUndecided(lock, this.deps.nowMs() + BACKGROUND_MS, { isBrief: true });
       if (decision !== undefined) {
         await this.finish(
           names,
@@ -690,10 +690,14 @@ export class Transactions {
   }
 
   /** Aborts the transaction if it is undecided, and returns its decision. Returns undefined if the write fails. */
-  private async abortIfUndecided(lock: RowLock, deadlineMs: number): Promise<Decision | undefined> {
+  private async abortIfUndecided(
+    lock: RowLock,
+    deadlineMs: number,
+    { isBrief = false } = {},
+  ): Promise<Decision | undefined> {
     const outcome = await this.deps.change(
       transactionRecordRow(lock),
-      { kind: 'decide', lock, decision: ABORTED },
+      { kind: 'decide', lock, decision: ABORTED, isBrief },
       deadlineMs,
     );
     if (outcome.kind !== 'done') return undefined;

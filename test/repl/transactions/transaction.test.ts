@@ -558,6 +558,7 @@ void test('ops and their results in bytes', () => {
     { kind: 'apply', lock, write: { state: undefined } },
     { kind: 'apply', lock, write: { state: Uint8Array.from(stateOf('x')) } },
     { kind: 'decide', lock, decision: { kind: 'aborted' } },
+    { kind: 'decide', lock, decision: { kind: 'aborted' }, isBrief: true },
   ];
   for (const op of ops) {
     assert.deepEqual(decodeRowOp(Uint8Array.from(encodeRowOp(ROW, op, 99.5, 7))), {

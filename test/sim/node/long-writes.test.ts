@@ -3,11 +3,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { WritePace } from '../../../src/dispatch/write-pace.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { must } from '../../../src/util/assert.ts';
 import { SLICE_ITEMS } from '../../../src/util/in-slices.ts';
 import { abandonedCells } from './abandoned-cells.ts';
 import { together } from './company.ts';
-import { clusterOf, hasJournalFor, rowOf } from './inside.ts';
+import { clusterOf, hasJournalFor, rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -172,6 +173,26 @@ scenario('MSET and DEL of many keys are atomic, and are stored in slices', async
     assert.ok(most <= MOST_WRITTEN, `${words[0]}: ${most} records in one tick`);
   }
 });
+
+scenario(
+  'the answer to a forwarded commit does not repeat its writes, which the bus may have no room for',
+  async (seed) => {
+    const stage = await open(3, seed);
+    const transactions = transactionsOf(must(stage.machines[0]?.node, 'it serves'));
+    const foreign = must(
+      KEYS.find((key) => stage.replicasOf(key)[0] === 1),
+      'another node coordinates a key',
+    );
+    mock.method(transactions, 'homeSlot', () => slotOfRow(rowOf(foreign)));
+    const change = mock.method(transactions, 'change');
+    const keys = KEYS.slice(0, AT_ONCE);
+    assert.equal(await stage.ask(0, 'MSET', ...keys.flatMap((key) => [key, 'v'])), '+OK');
+    const outcome = await change.mock.calls.find(({ arguments: [, op] }) => op.kind === 'decide')?.result;
+    assert.ok(outcome?.kind === 'done');
+    assert.deepEqual(outcome.reply, { kind: 'decided', decision: { kind: 'committed', writes: new Map() } });
+    assert.equal(await stage.ask(2, 'EXISTS', ...keys), `:${keys.length}`);
+  },
+);
 
 scenario('every replica fsyncs an upload before its commit, also under appendfsync everysec', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec', mostAtOnce: AT_ONCE });
