@@ -51,7 +51,8 @@ export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string
     for (let i = 0; i < length; i++) short[i] = bytes[start + i] as number;
     return short.latin1Slice(0, length);
   }
-  return bufferOf(bytes).toString('latin1', start, end);
+  // The method takes any typed array. Wrapping the array in a `Buffer` first would double the time.
+  return short.latin1Slice.call(bytes, start, start + length);
 }
 
 const characters = String.fromCharCode;
