@@ -79,6 +79,7 @@ export class ScriptedCoordinator {
   learner = 0;
   /** A value on which only one change may run in a proposal. */
   costly = -1;
+  late: readonly MemberId[] = [];
   readonly told: Version[] = [];
   replicas: Replicas;
   row = ROW;
@@ -95,6 +96,7 @@ export class ScriptedCoordinator {
         mayAccept: (_slot, replicas) => replicas === this.replicas,
         held: () => own?.held,
         learnersOf: () => (this.learner === 0 ? [] : [this.learner]),
+        lateOf: (tally) => tally.maskOf(this.late),
         looks: (change) => change === 0,
         maxBatchOn: (_row, value = 0) => (value === this.costly ? 1 : Infinity),
         run: (_row, changes, value) => {

@@ -61,6 +61,8 @@ export class Attempt<V, R> {
   conflictSeen = false;
   /** Whether a replica has found the ballot too far ahead of its clock. */
   aheadSeen = false;
+  /** Whether a replica has refused because it has crashed, so that it will refuse the next ballots too. */
+  ceilingSeen = false;
   /** For a PREPARE, the answer with the highest version. */
   best: Held<V> = NEVER_WRITTEN;
 
@@ -137,6 +139,8 @@ export class RowWork<V, C, R> {
   tries = 0;
   /** Whether the last refused ballot was too high rather than too low. Advancing the clock would then prolong the refusals. */
   isTooFarAhead = false;
+  /** `Attempt.ceilingSeen` of the last refused attempt. */
+  hasMetCeiling = false;
   /** How many ACCEPTs with an unknown outcome have been outbid since the last success. */
   outbid = 0;
 
@@ -276,7 +280,8 @@ export function leftOutOf<V, C, R>(
   attempt: Attempt<V, R>,
   deps: RegisterDeps<V, C, R>,
 ): number {
-  const late = work.tries > 1 ? 0 : (deps.lateOf?.(attempt.tally) ?? 0);
+  // A replica that has crashed is prompt, but cannot take the place of a late one.
+  const late = work.tries > (work.hasMetCeiling ? 0 : 1) ? 0 : (deps.lateOf?.(attempt.tally) ?? 0);
   return late === 0 || wantsAll(work, attempt, deps) ? 0 : late;
 }
 

@@ -338,6 +338,7 @@ export class RegisterCore<V, C, R> {
       case 'conflict':
         attempt.refused |= bit;
         attempt.conflictSeen ||= !isCeiling(answer.max);
+        attempt.ceilingSeen ||= isCeiling(answer.max);
         if (!isCeiling(answer.max) || work.tries >= CEILING_TRIES) this.deps.clock.observe(answer.max.stamp);
         break;
       case 'stale':
@@ -642,6 +643,7 @@ export class RegisterCore<V, C, R> {
 
   private backOffBy(work: RowWork<V, C, R>, nowMs: number, tries: number): void {
     work.isTooFarAhead = work.attempt?.aheadSeen === true && !work.attempt.conflictSeen;
+    work.hasMetCeiling = work.attempt?.ceilingSeen === true;
     this.attempts.end(work);
     work.dueMs = nowMs + backoffMs(tries, this.deps.random(), this.deps.remoteRttMs?.());
   }

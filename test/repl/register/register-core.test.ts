@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { backoffMs, MAX_BACKOFF_MS } from '../../../src/repl/register/register-limits.ts';
 import { markRowOf } from '../../../src/keyspace/rows/row-name.ts';
+import { ceilingVersion, type Version, ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { CountingClock, ROW, ScriptedCoordinator, ScriptedReplica } from '../scripted-replicas.ts';
 
 const REPLICAS = { current: [0, 1, 2], incoming: [] };
@@ -31,6 +32,21 @@ void test('a first change takes PREPARE and ACCEPT, the next one ACCEPT alone', 
     replicas.map((replica) => replica.held.value),
     [11, 11, 11],
   );
+});
+
+void test('a late replica is asked again as soon as another refuses because it has crashed', () => {
+  const askedAfter = (max: Version): string[] => {
+    const a = new ScriptedCoordinator(10, REPLICAS);
+    a.late = [2];
+    a.submit(1);
+    a.hear(a.request(0), { kind: 'promised', version: ZERO_VERSION, value: undefined });
+    a.hear(a.request(1), { kind: 'conflict', max, held: ZERO_VERSION });
+    assert.deepEqual(kinds(a), []);
+    a.wake();
+    return kinds(a);
+  };
+  assert.deepEqual(askedAfter({ stamp: 1_000, actor: 11 }), ['prepare>0', 'prepare>1']);
+  assert.deepEqual(askedAfter(ceilingVersion(1_000)), ['prepare>0', 'prepare>1', 'prepare>2']);
 });
 
 void test('changes that wait go into one ACCEPT, each with its own reply', () => {
