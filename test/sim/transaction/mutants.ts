@@ -85,7 +85,7 @@ export const transactionMutants = {
     file: 'repl/transactions/transaction.js',
     find: 'await onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));',
     replace: 'void onAll(this.deps, names, (row) => this.applyUntilDone(row, lock, decision, onRow));',
-    seed: 14,
+    seed: 80,
   },
   appliesAnyway: {
     why: 'what was decided is written whether its lock stands or not',
