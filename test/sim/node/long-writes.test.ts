@@ -3,10 +3,12 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { WritePace } from '../../../src/dispatch/write-pace.ts';
+import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { must } from '../../../src/util/assert.ts';
+import { SLICE_ITEMS } from '../../../src/util/in-slices.ts';
 import { abandonedCells } from './abandoned-cells.ts';
 import { together } from './company.ts';
-import { clusterOf, hasJournalFor, rowOf } from './inside.ts';
+import { clusterOf, hasJournalFor, rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { Stage } from './stage.ts';
@@ -21,7 +23,8 @@ const MOST_WRITTEN = 2_100;
 type Words = readonly string[];
 
 const NUMBERS = Array.from({ length: SIZE }, (_, i) => `${i + 1}`);
-const KEYS = NUMBERS.map((number) => `cache:${number}`);
+/** They fill more than one slice of the loops over a transaction's keys. */
+const KEYS = Array.from({ length: SLICE_ITEMS + 100 }, (_, i) => `cache:${i}`);
 const SCORES: Words = ['ZADD', 'z', ...NUMBERS.flatMap((number) => [number, number])];
 const TRIM: Words = ['ZREMRANGEBYSCORE', 'z', '0', `${SIZE / 2}`];
 const APPEND = `for i = 1, ${SIZE} do redis.call('XADD', KEYS[1], i, 'f', i) end`;
@@ -171,6 +174,26 @@ scenario('MSET and DEL of many keys are atomic, and are stored in slices', async
   }
 });
 
+scenario(
+  'the answer to a forwarded commit does not repeat its writes, which the bus may have no room for',
+  async (seed) => {
+    const stage = await open(3, seed);
+    const transactions = transactionsOf(must(stage.machines[0]?.node, 'it serves'));
+    const foreign = must(
+      KEYS.find((key) => stage.replicasOf(key)[0] === 1),
+      'another node coordinates a key',
+    );
+    mock.method(transactions, 'homeSlot', () => slotOfRow(rowOf(foreign)));
+    const change = mock.method(transactions, 'change');
+    const keys = KEYS.slice(0, AT_ONCE);
+    assert.equal(await stage.ask(0, 'MSET', ...keys.flatMap((key) => [key, 'v'])), '+OK');
+    const outcome = await change.mock.calls.find(({ arguments: [, op] }) => op.kind === 'decide')?.result;
+    assert.ok(outcome?.kind === 'done');
+    assert.deepEqual(outcome.reply, { kind: 'decided', decision: { kind: 'committed', writes: new Map() } });
+    assert.equal(await stage.ask(2, 'EXISTS', ...keys), `:${keys.length}`);
+  },
+);
+
 scenario('every replica fsyncs an upload before its commit, also under appendfsync everysec', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed, appendfsync: 'everysec', mostAtOnce: AT_ONCE });
   await stage.ask(0, ...SCORES);
@@ -182,6 +205,23 @@ scenario('every replica fsyncs an upload before its commit, also under appendfsy
   assert.deepEqual(haveSynced(), [false, false, false]);
   assert.equal(await stage.ask(0, ...TRIM), `:${SIZE / 2}`);
   assert.deepEqual(haveSynced(), [true, true, true]);
+});
+
+scenario("a long write does not keep its key locked for the slow disk of its client's node", async (seed) => {
+  const stage = await open(3, seed);
+  const { loop } = stage;
+  await stage.ask(0, ...SCORES);
+  const { log } = must(stage.machines[0]?.node, 'it serves').server.keyspace.store;
+  const sync = mock.method(log, 'sync', () => new Promise<void>((resolve) => void loop.post(8_000_000, resolve)));
+  const trimmed = stage.begin(0, ...TRIM);
+  await stage.until(() => sync.mock.callCount() > 0, 'the upload waits for the disk');
+  const sinceMs = loop.nowUs / 1000;
+  assert.equal(await stage.ask(2, 'ZADD', 'z', '0', 'later'), ':1');
+  assert.ok(loop.nowUs / 1000 - sinceMs < 1_500);
+  assert.equal(await loop.settle(trimmed), `:${SIZE / 2}`);
+  sync.mock.restore();
+  for (const node of [0, 1, 2]) assert.equal(await stage.ask(node, 'ZCARD', 'z'), `:${SIZE / 2 + 1}`);
+  assert.deepEqual([...(await abandonedCells(stage)), ...stage.violations], []);
 });
 
 scenario('under a lease, a replica that has missed an upload fetches it when its vote is needed', async (seed) => {
