@@ -16,6 +16,8 @@ export interface DelayView {
    * it should neither coordinate nor hold a lease. It is still sent all writes. This node is late if its peers say so.
    */
   isLate(id: MemberId): boolean;
+  /** Whether the member counts as late only because it is catching up, and so answers as promptly as usual. */
+  isOnlyBehind(id: MemberId): boolean;
   /** Returns a few usual round trips to the member: how long one answer may take. It is 0 for this node. */
   patienceMs(id: MemberId): number;
   /**

@@ -35,7 +35,7 @@ const STUCK_MS = 1_000;
 export interface LogProgress {
   readonly lastSequence: number;
   readonly durableSequence: number;
-  /** Whether writes are refused until an overdue fsync ends, be it of the log or of the clock's ceiling. */
+  /** Whether writes are refused until an overdue fsync ends, be it of the log, the clock's ceiling or the topology. */
   readonly isLogBlocked: boolean;
 }
 

@@ -98,6 +98,13 @@ export class PeerDelays {
     return this.late.length > 0 && this.late.includes(name);
   }
 
+  /** Whether the peer is catching up, and is not slow besides. */
+  isOnlyBehind(name: NodeName): boolean {
+    if (!this.behind.includes(name)) return false;
+    const timing = this.connected().find((peer) => peer.name === name)?.timing;
+    return timing !== undefined && !timing.isAccused && !timing.news.isLogLagging;
+  }
+
   /** Whether this node is late, and its log holds up a write right now. */
   get isLogStuck(): boolean {
     return this.isLate(this.options.self) && this.log.isStuck(this.options.nowMs());

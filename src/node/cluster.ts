@@ -65,6 +65,7 @@ export class NodeCluster {
     this.address = formatHostPort({ host: this.entry.host, port: this.entry.busPort });
     this.access = new BusAccess(server);
     hooks.provide(BUS_EXPOSURE, () => this.access.exposure());
+    const isStoringTopology = (): boolean => !this.keeper.isSettled;
     this.bus = new Bus({
       env,
       identity: identity.nodeId,
@@ -86,9 +87,9 @@ export class NodeCluster {
         get durableSequence() {
           return engine.durableSequence;
         },
-        // A node whose clock waits for the disk cannot coordinate a write, however quick its WAL is.
+        // A node whose clock or new topology waits for the disk cannot coordinate a write, however quick its WAL is.
         get isLogBlocked() {
-          return engine.isLogBlocked || identity.hlc.isHeldBack;
+          return engine.isLogBlocked || identity.hlc.isHeldBack || isStoringTopology();
         },
       },
       // The clients of a lost data centre would otherwise go on using a second history of the keys.

@@ -17,7 +17,7 @@ import type { Holders } from '../repl/transactions/lock-waiters.ts';
 import { type Clock, stampMs } from '../env/env.ts';
 
 export class LockHolders implements Holders {
-  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'probe'>;
+  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'isOnlyBehind' | 'probe'>;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
   private readonly clock: Pick<Clock, 'wallMs' | 'stampMs'>;
   /** The stamp time at which each node last became reachable, keyed by the node id that its versions carry. */
@@ -47,7 +47,9 @@ export class LockHolders implements Holders {
     if (actor === this.own.actor) return stamp <= this.own.earlierStamp;
     const node = this.nodeOf(lock);
     if (node === undefined || !this.view.isHealthy(node)) return true;
-    return (this.view.isLate(node) && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
+    // A node that is catching up ends its transactions in time, and its clients would starve if each were aborted.
+    const isSlow = this.view.isLate(node) && !this.view.isOnlyBehind(node);
+    return (isSlow && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
   }
 
   ageMs({ id }: RowLock): number {

@@ -7,6 +7,10 @@ export class SteadyDelays implements DelayView {
     return false;
   }
 
+  isOnlyBehind(): boolean {
+    return false;
+  }
+
   patienceMs(): number {
     return 100;
   }

@@ -81,7 +81,7 @@ export interface KeeperOptions {
   readonly identity: NodeName;
   readonly values: DurableValues;
   readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> & {
-    readonly delays: Pick<PeerDelays, 'lateNodes' | 'isLate' | 'patienceMs' | 'probe' | 'onChange'>;
+    readonly delays: Pick<PeerDelays, 'lateNodes' | 'isLate' | 'isOnlyBehind' | 'patienceMs' | 'probe' | 'onChange'>;
   };
   /** Whether SWIM reports the node as dead or as having left. */
   isGone(name: NodeName): boolean;
@@ -208,6 +208,10 @@ export class TopologyKeeper implements ClusterView {
   isLate(id: MemberId): boolean {
     const { delays } = this.bus;
     return delays.lateNodes > 0 && delays.isLate(this.nameOf(id));
+  }
+
+  isOnlyBehind(id: MemberId): boolean {
+    return this.bus.delays.isOnlyBehind(this.nameOf(id));
   }
 
   patienceMs(id: MemberId): number {

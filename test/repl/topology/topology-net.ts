@@ -238,6 +238,7 @@ export class TopologyNet {
       delays: {
         lateNodes: 0,
         isLate: () => false,
+        isOnlyBehind: () => false,
         patienceMs: () => 100,
         probe: () => {},
         onChange: new Emitter(),

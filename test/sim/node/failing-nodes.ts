@@ -148,6 +148,8 @@ export class FailingNodes {
       if (!isLinkFailure(name)) world.targets.push(victim.name);
       if (!world.swarm.joins) this.checkCopies(name);
       if (name !== 'none') this.outages.push({ name, victim: victim.name, startMs, endMs, recoveredMs: this.nowMs });
+      // A node that was paused or cut off seems ready until it hears that it must catch up. The next failure waits for that too.
+      await this.until(() => isReady(victim), `${victim.name} does not catch up after ${name}`);
     }
   }
 

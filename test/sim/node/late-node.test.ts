@@ -7,7 +7,7 @@ import { ReplicaRanking } from '../../../src/repl/coordinator/replica-ranking.ts
 import { LOCK_MS, MAX_LOCK_MS } from '../../../src/repl/transactions/lock-lifetime.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
-import { rowOf, transactionsOf } from './inside.ts';
+import { clusterOf, memberOf, rowOf, transactionsOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -166,4 +166,17 @@ scenario('a read does not wait for a late replica, however slow its earlier answ
   slowAnswers.mock.restore();
   const longestMs = Math.max(...(await stage.loop.settle(Promise.all(waits))));
   assert.ok(longestMs < SOON_MS, `a read waited ${longestMs} ms`);
+});
+
+scenario('a node that is only catching up keeps its lock', async (seed) => {
+  const stage = await calmStage(seed);
+  const lock = await leaveLock(stage, 0, LOCK_MS);
+  const { bus, keeper } = must(clusterOf(must(machineOf(stage, 1).node, 'it serves')), 'it is a member');
+  const holder = memberOf(must(machineOf(stage, 0).node, 'it serves'));
+  bus.delays.setBehind([keeper.nameOf(holder)]);
+  assert.deepEqual([keeper.isLate(holder), transactionsAt(stage, 1).isGone(lock)], [true, false]);
+  machineOf(stage, 0).pause();
+  keeper.probe(holder);
+  await stage.loop.advance(SOON_MS);
+  assert.deepEqual([keeper.isHealthy(holder), transactionsAt(stage, 1).isGone(lock)], [true, true]);
 });

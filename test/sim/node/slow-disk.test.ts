@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import { TOPOLOGY_KNOWN } from '../../../src/repl/topology/topology-keeper.ts';
 import { must } from '../../../src/util/assert.ts';
 import { infoCounter } from '../../support/counters.ts';
 import { together } from './company.ts';
@@ -119,6 +120,21 @@ scenario('a node whose clock waits for the disk is late, and leaves its keys to 
     assert.ok((await waitFor(stage, other, increment)) < SOON_MS);
   }
   assert.deepEqual([isReady(machineOf(stage, slow)), delays(stage, 'lateNodes')], [false, 3]);
+});
+
+scenario('a node that waits for the disk to store a new topology is late', async (seed) => {
+  const stage = await calmStage(seed, 'everysec');
+  const [, other, slow] = stage.replicasOf('k') as [number, number, number];
+  const { engine } = must(machineOf(stage, slow).node, 'it serves').storage;
+  const setValue = engine.setValue.bind(engine);
+  mock.method(engine, 'setValue', (name: string, value: Uint8Array) =>
+    name === TOPOLOGY_KNOWN ? new Promise<void>(() => {}) : setValue(name, value),
+  );
+  await waitFor(stage, other, [['SET', 'k', '1']]);
+  void stage.begin(other, 'KV.REBALANCE', 'PAUSE');
+  await stage.until(() => !clusterOf(machineOf(stage, slow)).keeper.isSettled, 'the topology arrives');
+  await stage.loop.advance(SOON_MS);
+  assert.equal(delays(stage, 'lateNodes', [slow]), 1);
 });
 
 scenario('under everysec a slow fsync makes its node late only once it blocks writes', async (seed) => {
