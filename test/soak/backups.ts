@@ -103,7 +103,8 @@ export class Backups {
     });
   }
 
-  private async markUnbroken(): Promise<void> {
+  /** From now on, only later moments are restored. */
+  async markUnbroken(): Promise<void> {
     await this.archived(Date.now());
     this.unbrokenSinceMs = Date.now();
   }

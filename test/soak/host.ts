@@ -9,6 +9,7 @@ import type { NodeOptions } from '../support/cluster-process.ts';
 import { DISK_ERRORS, isErrorLine } from '../support/log-errors.ts';
 import { childrenOf, killTree } from '../support/process-tree.ts';
 import { type ServerProcess, startKvorum } from '../support/server-process.ts';
+import { ShiftedClock } from '../support/shifted-clock.ts';
 import type { Timeline } from './timeline.ts';
 
 /** Every machine has its own address. The harness uses the plain port only to see that a node has started. */
@@ -18,6 +19,8 @@ const PLAIN_PORT = 7000;
 /** `kvorum status` reports a problem below one free gibibyte. */
 const DISK_BYTES = 2 * 2 ** 30;
 const FILLER_BYTES = 32 * 2 ** 20;
+/** Half of a node's reserve. It frees some more by itself. */
+const NARROW_BYTES = 6 * 2 ** 20;
 
 /** A node may report a failed write some time after it was tried. */
 const DISK_ERROR_DELAY_MS = 5_000;
@@ -36,6 +39,7 @@ export class Host {
   readonly name: string;
   readonly host: string;
   readonly directory: string;
+  readonly clock: ShiftedClock;
   /** These take effect at the next start. */
   main: string | undefined;
   shards: number | undefined;
@@ -54,6 +58,7 @@ export class Host {
     this.directory = options.start.directory;
     mkdirSync(this.directory);
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', this.directory]);
+    this.clock = new ShiftedClock(`${this.directory}.clock`);
   }
 
   get address(): string {
@@ -84,7 +89,7 @@ export class Host {
     const server = (this.server = await startKvorum({
       ...start,
       main: this.main,
-      nodeFlags: this.nodeFlags,
+      nodeFlags: [...this.nodeFlags, this.clock.nodeFlag],
       port: PLAIN_PORT,
       directory: join(this.directory, 'data'),
       flags: [...(start.flags ?? []), '--tls-port', String(TLS_PORT), ...shards],
@@ -136,8 +141,19 @@ export class Host {
     }
   }
 
+  /** Leaves so little room that the node takes only deletions. */
+  narrowDisk(): void {
+    this.fullUntilMs = Infinity;
+    this.resize(this.usedBytes + NARROW_BYTES);
+  }
+
+  /** Requires: the machine is down. */
+  emptyDisk(): void {
+    rmSync(join(this.directory, 'data'), { recursive: true });
+  }
+
   freeDisk(): void {
-    rmSync(join(this.directory, 'filler'));
+    rmSync(join(this.directory, 'filler'), { force: true });
     this.resize(DISK_BYTES);
     this.fullUntilMs = performance.now() + DISK_ERROR_DELAY_MS;
   }

@@ -10,6 +10,7 @@ import type { Application } from './application.ts';
 import type { Backups } from './backups.ts';
 import { PASSWORD } from './client.ts';
 import type { Host } from './host.ts';
+import { Mistakes } from './mistakes.ts';
 import type { Site } from './site.ts';
 
 const MIN_HOSTS = 3;
@@ -31,6 +32,7 @@ export class Operator {
   private readonly site: Site;
   private readonly application: Application;
   private readonly backups: Backups;
+  private readonly mistakes: Mistakes;
   private readonly outages = new Turns();
   /** The manual allows one command at a time on the target of the backups. */
   private readonly chores = new Turns();
@@ -40,6 +42,7 @@ export class Operator {
     this.site = application.site;
     this.application = application;
     this.backups = backups;
+    this.mistakes = new Mistakes(this.site, backups);
   }
 
   async upgrade(hosts: readonly Host[]): Promise<void> {
@@ -58,6 +61,7 @@ export class Operator {
       () => this.changeShards(random),
       () => this.changeReplicas(random),
       () => this.restore(),
+      () => this.loseVolume(random),
     ]);
   }
 
@@ -122,6 +126,9 @@ export class Operator {
         (host) => host.freeDisk(),
       ),
       () => this.restart('restart', () => random.pick(site.others)),
+      () => this.outages.take(() => this.mistakes.wrongClock(random)),
+      () => this.outages.take(() => this.mistakes.fillAllDisks()),
+      () => this.chores.take(() => this.outages.take(() => this.mistakes.stepAllClocks(random))),
     ]);
   }
 
@@ -180,6 +187,14 @@ export class Operator {
       await site.healed();
     };
     return this.outages.take(() => this.step('replace', lost.name, work));
+  }
+
+  private loseVolume(random: Prng): Promise<unknown> {
+    const host = random.pick(this.site.others);
+    return this.outages.take(() => {
+      this.withdraw(host);
+      return this.mistakes.loseVolume(host);
+    });
   }
 
   /** At most one machine has two shards, so that all processes fit two cores. */

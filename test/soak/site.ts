@@ -123,14 +123,18 @@ export class Site {
         output = `${host.name} has rows to copy`;
         if ((await this.info(host, 'rows_to_copy')) > 0) return false;
       }
-      const { code, stdout, stderr } = await this.run(['status', ...this.server]);
+      const { code, stdout, stderr } = await this.status();
       output = stdout + stderr;
       return code === 0;
     };
     await until(() => `the cluster has healed:\n${output}`, isHealed, HEALING_MS);
   }
 
-  private async run(words: readonly string[]): Promise<Finished> {
+  status(): Promise<Finished> {
+    return this.run(['status', ...this.server]);
+  }
+
+  async run(words: readonly string[]): Promise<Finished> {
     const finished = await runProgram(process.execPath, [this.main, ...words], { timeoutMs: TOOL_TIMEOUT_MS });
     const { code, stdout, stderr } = finished;
     const line = words.filter((word) => !this.login.includes(word)).join(' ');
