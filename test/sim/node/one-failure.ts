@@ -79,6 +79,7 @@ export function drawOneFailure(seed: number, nodes: number, only?: FailureName):
     sessions: 0,
     hintWriters: 0,
     episodes: [],
+    wrongClocks: undefined,
     losesWrites: false,
     purges: false,
     missChance: random.pick([0, 0, 0.02]),

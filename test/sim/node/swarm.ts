@@ -166,7 +166,7 @@ export interface Swarm {
   /** Clocks jump by up to this much; 0: never. */
   readonly jumpMs: number;
   /** Whose clocks are set wrong by a second to a year: see clock-mistakes.ts. */
-  readonly wrongClocks?: 'minority' | 'any';
+  readonly wrongClocks?: 'minority' | 'any' | undefined;
 }
 
 const PURGE_MARGINS_MS = [5, 50, 300];
