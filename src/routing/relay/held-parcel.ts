@@ -35,8 +35,11 @@ import { ParcelRun } from './parcel-run.ts';
 
 /** The largest share of its remaining time that a parcel spends waiting for a locked key. */
 const LOCK_WAIT_SHARE = 0.2;
-/** How often a parcel may start again because it needed data from disk. */
-const MAX_LOADS = 64;
+/**
+ * How often a parcel may start again because it needed data from disk. Each time costs a round of the lease, whereas
+ * outside the lease a command waits only for the disk.
+ */
+const MAX_LOADS = 16;
 
 type Deps = Pick<RunDeps, 'coordinator' | 'forwarder' | 'handler' | 'server'>;
 type Ended = (answer: ParcelAnswer | ParcelFailure) => void;
