@@ -108,6 +108,8 @@ function chooseTime(own: Reading, heard: readonly Reading[], electorate: Elector
     return { standing: 'agreed', time, stamp: hasLead ? source.stamp : time, isAdopted: true };
   }
   if (bounds?.isWide === false) return verdict('agreed', nearOwnClock(own, clamp(own.clock, bounds.low, bounds.high)));
+  // A dispute is not decided by the other side falling silent.
+  if (own.standing === 'disputed' && clocks.length === 1) return verdict('disputed', own.time);
   const earliest = minOf(clocks.map(({ clock, slackMs }) => clock + slackMs));
   const disagree = maxOf(clocks.map(({ clock }) => clock)) - earliest > AGREEMENT_MS;
   // The clock of an earlier release cannot be read, so a refusal might last for the whole upgrade.

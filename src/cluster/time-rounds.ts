@@ -33,8 +33,11 @@ export const ROUND_INTERVAL_MS = 1_000;
 /** How long a starting node waits for the cluster's time, before it serves by its own clock. */
 export const START_WAIT_MS = 1_000;
 
-/** Refused stamps start rounds at most this often. */
-const DOUBT_INTERVAL_MS = 100;
+/** It waits this many rounds longer for a member that is connected, but too busy to answer. */
+const MAX_MISSED_ROUNDS = 5;
+
+/** The pause between the rounds of a starting node, and between those that refused stamps cause. */
+const RETRY_MS = 100;
 
 const LEAST_MACHINES = 5;
 
@@ -78,12 +81,15 @@ interface Round {
   readonly asked: Set<NodeName>;
   readonly heard: Reading[];
   waiting: number;
+  /** Whether a member that seemed reachable has not answered. */
+  hasMissed: boolean;
 }
 
 export class TimeRounds {
   private readonly options: TimeRoundsOptions;
   private readonly widePauses = new Backoff(WIDE_PAUSES);
   private round: Round | undefined = undefined;
+  private missedRounds = 0;
   private nextWideMs = 0;
   private nextDoubtMs = 0;
   /** Until then, a node that does not know the time accepts no verdict but the time itself. */
@@ -101,11 +107,6 @@ export class TimeRounds {
   start(): void {
     this.round = undefined;
     this.patientUntilMs = this.nowMs() + START_WAIT_MS;
-    this.timer?.cancel();
-    this.timer = this.life.after(this.options.env.timers, START_WAIT_MS, () => {
-      this.patientUntilMs = 0;
-      this.begin();
-    });
     this.begin();
   }
 
@@ -118,7 +119,14 @@ export class TimeRounds {
   begin(isWide = false): void {
     const members = this.options.view.topology?.members;
     if (this.life.isOver || this.round !== undefined || members === undefined) return;
-    const round: Round = { isWide, members: this.sourcesIn(members, isWide), asked: new Set(), heard: [], waiting: 1 };
+    const round: Round = {
+      isWide,
+      members: this.sourcesIn(members, isWide),
+      asked: new Set(),
+      heard: [],
+      waiting: 1,
+      hasMissed: false,
+    };
     this.round = round;
     for (const member of round.members) this.ask(round, member);
     this.answered(round);
@@ -141,7 +149,7 @@ export class TimeRounds {
   private doubt(): void {
     const nowMs = this.nowMs();
     if (nowMs < this.nextDoubtMs) return;
-    this.nextDoubtMs = nowMs + DOUBT_INTERVAL_MS;
+    this.nextDoubtMs = nowMs + RETRY_MS;
     // The caller is in the middle of a request, and must not see the time change.
     this.options.env.timers.atTickEnd(() => this.begin());
   }
@@ -174,8 +182,10 @@ export class TimeRounds {
     round.waiting++;
     const askedMs = this.nowMs();
     peers.call(identity, TIME, null, {}, (told) => {
-      if (told === undefined) round.asked.delete(identity);
-      else round.heard.push(readingOf(told, machineOf(member), askedMs, this.nowMs()));
+      if (told === undefined) {
+        round.asked.delete(identity);
+        round.hasMissed ||= view.isHealthy(member.id) && !this.options.isOlder(identity);
+      } else round.heard.push(readingOf(told, machineOf(member), askedMs, this.nowMs()));
       this.answered(round);
     });
   }
@@ -195,8 +205,15 @@ export class TimeRounds {
     const part = { ...this.electorateOf([self, ...round.members]), mayLead: whole.mayLead };
     const electorate = isOutvoted(whole) ? whole : part;
     const verdict = judge(own, round.heard, electorate);
-    const isEarly = clock.standing === 'starting' && nowMs < this.patientUntilMs && !isOutvoted(whole);
-    if (isEarly && !isSettled(verdict.standing)) return;
+    // Members that are reachable may form a quorum with this node, which would then expire keys by its clock alone.
+    if (round.hasMissed && !isSettled(verdict.standing)) this.missedRounds++;
+    else this.missedRounds = 0;
+    const isPatient = nowMs < this.patientUntilMs || (round.hasMissed && this.missedRounds <= MAX_MISSED_ROUNDS);
+    if (clock.standing === 'starting' && isPatient && !isSettled(verdict.standing) && !isOutvoted(whole)) {
+      this.timer?.cancel();
+      this.timer = this.life.after(this.options.env.timers, RETRY_MS, () => this.begin());
+      return;
+    }
     if (round.isWide || electorate.machines >= whole.machines) this.follow(verdict, round);
     else if (isConfirmation(verdict, own, whole)) {
       this.widePauses.reset();

@@ -106,6 +106,7 @@ const PROPERTIES: Readonly<Record<string, (model: Model) => void>> = {
     model.clocks.set(first.machine, model.drawStepMs());
     for (const node of model.nodes) model.restart(node);
     model.settle();
+    for (const node of model.nodes) model.round(node, 0);
     for (const { standing, time } of model.nodes) assert.ok(standing === 'disputed' && time < TOLERANCE_MS);
   },
   'all nodes follow a step of a majority, and their stamp time never goes back'(model) {
@@ -176,6 +177,7 @@ const MUTANTS: Readonly<Record<string, readonly [string, string]>> = {
   ],
   'two clocks that disagree are enough': ['bounds?.isWide === false', 'bounds !== undefined'],
   'a node serves although the clocks disagree': ['disagree && older === 0', 'false'],
+  'silence ends a dispute': ['clocks.length === 1', 'false'],
   'nodes that have settled apart stay so': ['time = minOf(earlier);', ';'],
   'one node gives a lead to a cluster that may be downgraded': ['electorate.mayLead &&', ''],
   'a node with a wrong clock is followed': [') - time) <= AGREEMENT_MS', ') - time) <= Infinity'],

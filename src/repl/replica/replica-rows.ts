@@ -481,7 +481,7 @@ export class ReplicaRows {
     writer.end();
     if (along !== undefined) batch.put(along.key, along.value);
     this.remembered.noteOtherWrites();
-    // Whoever has admitted the write has decided whether it may use the last of a full disk.
+    // `AcceptRequests`, or the other caller that has admitted the write, has decided whether it may use the last of a full disk.
     const sequence = writer.write(this.store.takesOnlyDeletions);
     if (this.flushed) this.noteFlushed(version);
     if (from?.generation !== undefined) memory?.forget(key, keyLength, from.generation);

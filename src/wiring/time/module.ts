@@ -1,5 +1,6 @@
 /** Keeps this node on the cluster's time, and reports what its own clock does (docs/design/time.md). */
 
+import { monotonicMs } from '../../env/env.ts';
 import { single } from '../../admin/metrics/exposition.ts';
 import { ROUND_INTERVAL_MS, TIME, TimeRounds } from '../../cluster/time-rounds.ts';
 import { ErrorReply } from '../../commands/reply.ts';
@@ -23,22 +24,22 @@ export const timeModule = defineModule({
   create(kernel, needs) {
     const { clock, cluster, identity, jobs, peers } = kernel;
     const watch = new ClockWatch(kernel);
-    let requiredMs = 0;
+    let required = { ms: 0, untilMs: 0 };
     let endWait = (): void => {};
     const judged = (): void => {
       watch.review();
       endWait();
     };
-    const newestMs = (): number => Math.max(msOfStamp(identity.hlc.newest), requiredMs);
+    const newestMs = (): number =>
+      Math.max(msOfStamp(identity.hlc.newest), monotonicMs(clock) < required.untilMs ? required.ms : 0);
     const rounds = cluster && needs.topology && newRounds(kernel, cluster, needs.topology.holds, { newestMs, judged });
     if (rounds === undefined) peers.serve(TIME, () => new Failed('this node has no cluster'));
     else jobs.every({ name: 'time', intervalMs: ROUND_INTERVAL_MS }, () => rounds.begin());
     return {
-      /** Asks the cluster to let its stamps get past one that comes from elsewhere, as from a backup. */
+      /** Asks the cluster to let its stamps get past one that comes from elsewhere, as from a backup. Repeat it until they have. */
       require(stamp: number): void {
-        if (msOfStamp(stamp) <= requiredMs) return;
-        requiredMs = msOfStamp(stamp);
-        rounds?.begin();
+        required = { ms: msOfStamp(stamp), untilMs: monotonicMs(clock) + ROUND_INTERVAL_MS };
+        clock.doubt();
       },
       // A read at level `one` would otherwise judge deadlines by a clock that nobody has checked.
       start: () =>

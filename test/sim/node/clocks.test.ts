@@ -1,6 +1,8 @@
 /** Wrong clocks, and what a step of the time means for each feature (docs/design/time.md). */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { Peers } from '../../../src/cluster/peers.ts';
 import { CLOCK_CEILING, STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { must } from '../../../src/util/assert.ts';
 import { utf8 } from '../../../src/util/bytes.ts';
@@ -9,7 +11,7 @@ import { World } from '../link/world.ts';
 import { clusterOf, idOf } from './inside.ts';
 import { engineOf } from './inside-repair.ts';
 import type { Machine } from './machine.ts';
-import { scenario } from './scenario.ts';
+import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
 const MINUTE_MS = 60_000;
@@ -100,6 +102,20 @@ scenario('a node with a fast clock that starts first leaves no trace either', as
   assert.equal(await field(stage, 2, 'stamp_lead_ms'), 0);
 });
 
+scenario('a starting node waits for the time of members that are connected, but slow', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await stage.ask(0, 'SET', 'session', 'v', 'EX', '300');
+  const untilMs = stage.nowMs + 2_000;
+  const call = Peers.prototype.call;
+  const slow = mock.method(Peers.prototype, 'call', function (this: Peers, ...given: Parameters<typeof call>) {
+    if (given[1].name === 'TIME' && stage.nowMs < untilMs) stage.loop.post(500_000, () => given[4](undefined));
+    else call.apply(this, given);
+  });
+  machineOf(stage, 2).clock.jump(HOUR_MS);
+  await restart(stage, [2]).finally(() => slow.mock.restore());
+  assert.equal(await stage.ask(2, 'GET', 'session'), '$v');
+});
+
 scenario('two nodes keep their time when the third is down and one of their clocks steps', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   await stage.ask(0, 'SET', 'session', 'v', 'EX', '300');
@@ -110,7 +126,7 @@ scenario('two nodes keep their time when the third is down and one of their cloc
   for (const index of [0, 1]) assert.equal(await stage.ask(index, 'APPEND', 'session', ''), ':1');
 });
 
-scenario('ten machines follow a majority of all, and not that of their neighbours', async (seed) => {
+longScenario('ten machines follow a majority of all, and not that of their neighbours', async (seed) => {
   const stage = await Stage.open({ nodes: 10, seed });
   const isAt = (offsetMs: number): boolean =>
     stage.machines.every(
