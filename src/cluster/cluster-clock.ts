@@ -91,7 +91,7 @@ export class ClusterClock implements Clock {
 
   /** Lets the stamps follow the time, whether it is confirmed or not. */
   trust(): void {
-    if (this.isCurrent || !this.isKnown) return;
+    if (this.isCurrent) return;
     this.capMs = Infinity;
     this.onJump.emit();
   }

@@ -30,8 +30,8 @@ import {
 
 export const ROUND_INTERVAL_MS = 1_000;
 
-/** How long a starting node waits for the cluster's time, before it serves by its own clock. */
-export const START_WAIT_MS = 1_000;
+/** How long a starting node waits for the cluster's time, before it serves by its own clock. Simulations change it. */
+export const startLimits = { waitMs: 1_000 };
 
 /** It waits this many rounds longer for a member that is connected, but too busy to answer. */
 const MAX_MISSED_ROUNDS = 5;
@@ -106,7 +106,7 @@ export class TimeRounds {
   /** Begins to look for the time of this node's cluster. */
   start(): void {
     this.round = undefined;
-    this.patientUntilMs = this.nowMs() + START_WAIT_MS;
+    this.patientUntilMs = this.nowMs() + startLimits.waitMs;
     this.begin();
   }
 
@@ -227,9 +227,10 @@ export class TimeRounds {
   private follow(verdict: Verdict, { heard }: Round): void {
     const { clock, view } = this.options;
     clock.follow(verdict);
-    // A node that reaches nobody needs current stamps only for a weak write, and asks for them then.
-    if (verdict.standing !== 'own' || heard.length > 0 || this.electorateOf(view.topology?.members ?? []).older > 0)
-      clock.trust();
+    const { members = [], replicas } = view.topology ?? {};
+    // A node that has no majority needs current stamps only for a weak write, and asks for them then.
+    const mayWrite = heard.length > 0 || replicas === 1 || this.electorateOf(members).older > 0;
+    if (verdict.standing === 'own' ? mayWrite : clock.isKnown) clock.trust();
     this.options.judged();
   }
 

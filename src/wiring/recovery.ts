@@ -63,7 +63,7 @@ export const recoveryModule = defineClusterModule({
       identity.hlc.observe(present.stamp);
       replica.promises.raiseAll(present);
       needs.topology.voter.promise(present);
-      recovery.lost([], present);
+      recovery.mayHavePromised(present);
     });
     watchUnwritableEntries({ env, view, replica, recover });
     const damage = new DamagedTables({

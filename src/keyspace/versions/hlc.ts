@@ -142,6 +142,15 @@ export class Hlc {
   }
 
   /**
+   * Like `next`, for a stamp that no replica compares with those that it knows, such as the dot of a sibling. It must be
+   * above all that this node has issued, also if it has been restored from a snapshot, and only the present time is.
+   */
+  nextCurrent(): number {
+    this.time.trust();
+    return this.next();
+  }
+
+  /**
    * Whether stamps currently follow the stamp time. If not, it starts to persist a higher ceiling. Last-write-wins
    * needs this check, because a write with a lagging stamp would lose to writes that were made before it.
    */

@@ -183,7 +183,7 @@ export class LevelRunner {
 
   /** Returns a new version, higher than any that this node has issued or observed. */
   newVersion(): Version {
-    return { stamp: this.hlc.next(), actor: this.actor };
+    return { stamp: this.hlc.nextCurrent(), actor: this.actor };
   }
 
   /**

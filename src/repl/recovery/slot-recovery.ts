@@ -177,10 +177,15 @@ export class SlotRecovery {
    * node has promised for them.
    */
   lost(slots: readonly number[], promised: Version): void {
-    this.promisedBefore = maxVersion(this.promisedBefore, promised);
+    this.mayHavePromised(promised);
     for (const slot of slots) this.losing[slot] = 1;
     this.losses++;
     this.renewed.clear();
+  }
+
+  /** Raises the bound of the promises that this node has lost. A batch that is under way then starts again. */
+  mayHavePromised(ballot: Version): void {
+    this.promisedBefore = maxVersion(this.promisedBefore, ballot);
   }
 
   /**
@@ -291,8 +296,9 @@ export class SlotRecovery {
     const now = view.topology;
     const isSame = slots.every((slot, at) => now?.slots[slot]?.since === since[at]);
     if (!isSame || this.life.isOver || losses !== this.losses) return false;
+    // The other replicas must have promised all that this one may have lost.
+    if (promisedBefore !== this.promisedBefore) return false;
     assert(attempt.restoring === 0, 'a recovery ends only once every fetched row is durable');
-    assert(promisedBefore === this.promisedBefore, 'the other replicas have promised all that this one may have lost');
     for (const slot of slots) this.losing[slot] = 0;
     replica.recall.markRecovered(slots);
     return true;

@@ -4,6 +4,7 @@ import { must } from '../../../src/util/assert.ts';
 import { decodeJournal, type Journal } from '../../../src/repl/replica/journal-state.ts';
 import type { Replica } from '../../../src/repl/replica/replica.ts';
 import { journalRowOf, slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
+import { startLimits } from '../../../src/cluster/time-rounds.ts';
 import { clusterOf, repairOf } from './inside-repair.ts';
 import { idOf, rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';
@@ -151,8 +152,13 @@ export async function twoClosers(seed: number): Promise<string | undefined> {
   const restarted = machineAt(writer);
   for (const _ of restarted.host.endpoints) network.resetBetween(restarted.host, machineAt(third).host);
   restarted.end('killed');
+  // The closer would give its attempt up while the writer waited for the cluster's time.
+  const { waitMs } = startLimits;
+  startLimits.waitMs = 0;
   restarted.start();
-  await stage.until(() => restarted.node !== undefined, 'it serves again', 1);
+  await stage
+    .until(() => restarted.node !== undefined, 'it serves again', 1)
+    .finally(() => (startLimits.waitMs = waitMs));
   for (const machine of stage.machines) repairOf(machine).pause(true);
   network.mend(machineName(writer), machineName(third));
   let reply: string | undefined;
