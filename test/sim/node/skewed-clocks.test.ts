@@ -1,14 +1,21 @@
 /** Ballots that are nearly too far ahead must not keep nodes with different clocks from working together. */
 
 import assert from 'node:assert/strict';
+import { SKEW_MS } from '../../../src/cluster/time-core.ts';
+import { ROUND_INTERVAL_MS } from '../../../src/cluster/time-rounds.ts';
 import { MAX_AHEAD_MS, STAMPS_PER_MS } from '../../../src/keyspace/versions/hlc.ts';
 import { must } from '../../../src/util/assert.ts';
 import { clusterOf } from './inside-repair.ts';
 import { LeaseLoad, MAX_WAIT_MS } from './lease-load.ts';
+import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
-const SKEW_MS = 200;
+/** Gives a node nearly the most skew that the cluster's time leaves it. */
+async function skew(stage: Stage, machine: Machine): Promise<void> {
+  machine.clock.jump(SKEW_MS - 5);
+  await stage.loop.advance(2 * ROUND_INTERVAL_MS);
+}
 
 async function timedWrite(stage: Stage, node: number, key: string): Promise<number> {
   const startUs = stage.loop.nowUs;
@@ -19,7 +26,7 @@ async function timedWrite(stage: Stage, node: number, key: string): Promise<numb
 scenario('the recovery of a replica does not delay the writes of the other two', async (seed) => {
   const { stage } = await LeaseLoad.open(seed);
   const victim = must(stage.machines[2], 'a machine');
-  must(stage.machines[0], 'a machine').clock.jump(SKEW_MS);
+  await skew(stage, must(stage.machines[0], 'a machine'));
   await stage.ask(2, 'SET', 'k', 'v');
   victim.end('power cut');
   victim.start();
@@ -34,7 +41,7 @@ scenario('the recovery of a replica does not delay the writes of the other two',
 scenario('a leaseholder whose ballots are too far ahead does not advance its clock further', async (seed) => {
   const load = await LeaseLoad.open(seed);
   const machine = must(load.stage.machines[0], 'a machine');
-  machine.clock.jump(SKEW_MS);
+  await skew(load.stage, machine);
   await load.lease(0);
   const { coordinator } = clusterOf(machine);
   const stamp = (machine.clock.wallMs() + MAX_AHEAD_MS) * STAMPS_PER_MS;
