@@ -2,14 +2,15 @@
  * Counts the keys of the whole cluster, from the answers of a quorum of each slot's replicas. Each step looks only at
  * the slots on which the replicas have disagreed in the step before.
  *
- * 1. The replicas send a sum for each block of slots (replica/count-sums.ts).
+ * 1. The replicas send a sum for each block of slots (replica/count-sums.ts). A block with a locked row counts as disputed.
+ *    Step 2 has to resolve locks in any case, and doing it here too would cost several round trips.
  * 2. They send a count and a Merkle digest for each slot.
  * 3. They list the rows (row-lists.ts). No count of one replica can stand in for that, since each may have missed writes.
  *
  * The result is not a snapshot: each slot and replica is read at a different moment.
  */
 
-import { eachBlockPart } from '../../schema/slot-blocks.ts';
+import { blockOf, eachBlockPart } from '../../schema/slot-blocks.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { CountSum } from '../replica/count-sums.ts';
 import { joinedRanges, MAX_LISTED, type SlotRange, slotRanges } from '../replica/slot-list.ts';
@@ -33,7 +34,7 @@ interface ReportedCount extends SlotCount {
 }
 
 interface SummedRange extends SlotRange {
-  /** Undefined unless all replicas have reported the same sum. */
+  /** Undefined unless all replicas have reported the same sum, and no lock. */
   readonly count: number | undefined;
 }
 
@@ -148,8 +149,13 @@ function eachRange<T>(
 
 function compareSums(answers: readonly SlotsAnswer<readonly CountSum[]>[]): SummedRange[] {
   const summed: SummedRange[] = [];
+  const lockedBlocks = new Set<number>();
+  for (const { locks } of answers) for (const row of locks.keys()) lockedBlocks.add(blockOf(slotOfRow(row)));
   eachRange(answers, (range, quorum) => {
-    eachBlockPart(range.from, range.end, (from, end) => summed.push({ from, end, count: nextAgreed(quorum) }));
+    eachBlockPart(range.from, range.end, (from, end) => {
+      const agreed = nextAgreed(quorum);
+      summed.push({ from, end, count: lockedBlocks.has(blockOf(from)) ? undefined : agreed });
+    });
   });
   return summed;
 }

@@ -110,10 +110,11 @@ export class SlotQuorums {
 
   /**
    * Returns the replicas' sums, or undefined if some slot had no quorum. A member that may not know the request is not
-   * asked, and its answer has no sums.
+   * asked, and its answer has no sums. The locks in the answers are not resolved, so the sum of a block that has one may
+   * lack a committed write.
    */
   sums(ranges: readonly SlotRange[], database: number): Promise<SlotsAnswer<readonly CountSum[]>[] | undefined> {
-    return this.ofQuorums(ranges, (to, slots, options) =>
+    return this.askQuorums(ranges, (to, slots, options) =>
       this.view.supports(to, 'count-sums')
         ? this.peers.ask(to, COUNT_SUMS, { database, slots }, options)
         : Promise.resolve({ plain: [], locks: NO_LOCKS, digests: [] }),

@@ -8,6 +8,7 @@ import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { rowType } from '../../../src/keyspace/rows/head.ts';
 import { transactionRecordRow } from '../../../src/keyspace/state/row-lock.ts';
 import type { RowOp } from '../../../src/repl/transactions/row-op.ts';
+import { blockOf } from '../../../src/schema/slot-blocks.ts';
 import { clusterOf, repairOf } from './inside-repair.ts';
 import { rowOf, transactionsOf } from './inside.ts';
 import { scenario } from './scenario.ts';
@@ -43,6 +44,15 @@ async function lockAndDecide(stage: Stage, isCommitted: boolean): Promise<void> 
     await change(transactionRecordRow(lock), { kind: 'decide', lock, decision: { kind: 'committed', writes } });
 }
 
+/** Returns a key in another slot of the block that has the key `old`. */
+function besideOld(): string {
+  const slot = slotOfRow(rowOf('old'));
+  for (let i = 0; ; i++) {
+    const other = slotOfRow(rowOf(`k${i}`));
+    if (other !== slot && blockOf(other) === blockOf(slot)) return `k${i}`;
+  }
+}
+
 const questions: readonly (readonly [readonly string[], RegExp])[] = [
   [['DBSIZE'], /^:2$/],
   [['KEYS', '*'], /^(?!.*old).*\$new.*\{new\}2/],
@@ -64,6 +74,21 @@ scenario('every list and count shows a committed transaction that still holds it
     assert.equal(await stage.ask(0, 'DEL', 'old', 'new', '{new}2'), ':2');
   }
   assert.deepEqual(stage.violations, []);
+});
+
+scenario('DBSIZE does not resolve a lock once for the sums and again for the counts', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  await stage.loop.advance(READY_MS);
+  await lockAndDecide(stage, false);
+  const { counts } = transactionsOf(must(stage.machines[1]?.node, 'it serves')).protocol;
+  // A replica that lacks a key makes the count go beyond its first step.
+  const { replica, coordinator } = clusterOf(must(stage.machines[1], 'a machine'));
+  const ballot = coordinator.newVersion();
+  const value = encodeRowState({ type: rowType.STRING, expiresAtMs: 0, modified: ballot, value: Buffer.from('v') });
+  const request = { kind: 'accept', row: rowOf(besideOld()), ballot, next: ballot, value } as const;
+  await stage.loop.settle(new Promise((done) => replica.ask(request, Infinity, done)));
+  assert.equal(await stage.ask(1, 'DBSIZE'), ':2');
+  assert.equal(counts.locksMet, 1);
 });
 
 for (const isCommitted of [true, false]) {
