@@ -53,7 +53,7 @@ type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
 
 export class LockWaiters {
   readonly onOldLock = new Emitter<[row: RowName, lock: RowLock]>();
-  private readonly timers: Timers;
+  private readonly timers: Pick<Timers, 'after'>;
   private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'patienceMs' | 'onLateness'>;
   private readonly holders: Holders;
   private readonly rows = new Map<RowName, Waiter[]>();
@@ -61,7 +61,12 @@ export class LockWaiters {
   private readonly releasing = new Set<RowName>();
   private readonly observe: Observe;
 
-  constructor(timers: Timers, view: LockWaiters['view'], holders: Holders, observe: Observe = () => undefined) {
+  constructor(
+    timers: LockWaiters['timers'],
+    view: LockWaiters['view'],
+    holders: Holders,
+    observe: Observe = () => undefined,
+  ) {
     this.observe = observe;
     this.timers = timers;
     this.view = view;
@@ -84,8 +89,12 @@ export class LockWaiters {
     const patienceMs = Math.ceil(
       Math.max(MIN_PATIENCE_MS, Math.min(worthWaitingMs(view, members), leftMs / 2 / PATIENCES[awaited])),
     );
-    if (lock !== undefined && !this.has(row) && this.holders.ageMs(lock) > LEFTOVER_PATIENCES * patienceMs)
-      this.onOldLock.emit(row, lock);
+    if (lock !== undefined && !this.has(row)) {
+      const ageMs = this.holders.ageMs(lock);
+      // The transaction has had its time already, so its node is suspect from the start.
+      if (ageMs > PATIENCES.transaction * patienceMs) this.holders.probe(lock);
+      if (ageMs > LEFTOVER_PATIENCES * patienceMs) this.onOldLock.emit(row, lock);
+    }
     const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);

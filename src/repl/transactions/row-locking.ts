@@ -349,7 +349,7 @@ export class RowLocking {
     let busyAt = -1;
     let busyWith: RowLock | undefined;
     const behind: RowName[] = [];
-    const abandoned = new Map<RowName, RowLock>();
+    const met = new Map<RowName, RowLock>();
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.kind !== 'done') return this.failureOf(outcome.kind, deadlineMs);
       const row = batch[i] as RowName;
@@ -357,7 +357,7 @@ export class RowLocking {
       if (reply.kind === 'busy') {
         this.noteContended(row);
         this.deps.met?.(row, reply.lock);
-        if (this.deps.isGone?.(reply.lock) === true) abandoned.set(row, reply.lock);
+        met.set(row, reply.lock);
         if (busyAt < 0) {
           busyAt = i;
           busyWith = reply.lock;
@@ -368,14 +368,26 @@ export class RowLocking {
     }
     if (busyAt < 0) return batch.length;
     if (behind.length > 0 && !(await this.release(behind, wanted))) return 'aborted';
-    // The locks of a failed node are removed together, since each takes several round trips.
-    if (abandoned.size > 0)
-      await onAll(this.deps, [...abandoned.keys()], (row) =>
-        this.resolveLock(row, abandoned.get(row) as RowLock, deadlineMs),
-      );
-    const hasWaited = waits && busyAt === last && !abandoned.has(batch[last] as RowName);
-    const failure = await this.lockBusy(batch[busyAt] as RowName, hasWaited ? busyWith : undefined, wanted, locked);
+    const removal = this.removeAbandoned(met, deadlineMs);
+    if (removal !== undefined) await removal;
+    const busyRow = batch[busyAt] as RowName;
+    const hasWaited = waits && busyAt === last && met.has(busyRow);
+    met.delete(busyRow);
+    const failure = await this.lockBusy(busyRow, hasWaited ? busyWith : undefined, met, wanted, locked);
     return failure ?? busyAt + 1;
+  }
+
+  /**
+   * Resolves those of these locks whose node has failed, and takes them out of the map. They are removed together, since
+   * each takes several round trips. Returns undefined if there are none.
+   */
+  private removeAbandoned(met: Map<RowName, RowLock>, deadlineMs: number): Promise<unknown> | undefined {
+    const abandoned = new Map([...met].filter(([, lock]) => this.deps.isGone?.(lock) === true));
+    if (abandoned.size === 0) return undefined;
+    for (const row of abandoned.keys()) met.delete(row);
+    return onAll(this.deps, [...abandoned.keys()], (row) =>
+      this.resolveLock(row, abandoned.get(row) as RowLock, deadlineMs),
+    );
   }
 
   /** Releases this transaction's locks on the rows. Returns true if the locks are certainly gone. */
@@ -392,11 +404,13 @@ export class RowLocking {
   /**
    * Locks a row that another transaction holds, and resolves to undefined on success. If the row's coordinator has
    * already waited in vain for the release, `waited` is the other transaction's lock. This node then tries to remove
-   * that lock (`resolveLock`) before it requests the row again.
+   * that lock (`resolveLock`) before it requests the row again. `later` has the locks that were met on the rows after it,
+   * whose node may turn out to have failed only during the wait.
    */
   private async lockBusy(
     row: RowName,
     waited: RowLock | undefined,
+    later: Map<RowName, RowLock>,
     wanted: Wanted,
     locked: LockedRows,
   ): Promise<LockFailure | undefined> {
@@ -406,7 +420,10 @@ export class RowLocking {
     for (;;) {
       if (wanted.isLeased?.() === true) return 'aborted';
       if (holder !== undefined) {
-        const resolution = await this.resolveLock(row, holder, deadlineMs);
+        const [resolution] = await Promise.all([
+          this.resolveLock(row, holder, deadlineMs),
+          this.removeAbandoned(later, deadlineMs),
+        ]);
         if (deps.nowMs() >= deadlineMs) return 'no-quorum';
         if (resolution !== 'gone') await deps.sleep(this.waitMs());
         // Past the lock's deadline, other nodes may have aborted this transaction.
