@@ -202,14 +202,14 @@ export class Outcomes {
   /**
    * Gives a request an id and an expiry, so that its outcome can be found later. Returns undefined if the request has
    * to be sent without them. Otherwise the caller must call `release` when it stops waiting for the answer.
-   * `isShort` says that the request takes no time worth mentioning to send and to run.
+   * `runMs` is how long the request may take to send and to run, if that is known.
    */
   track(
     target: MemberId,
     row: RowName,
     kind: WriteKind,
     postponed: number,
-    isShort = false,
+    runMs = Number.POSITIVE_INFINITY,
     anchor?: number,
   ): Tracking | undefined {
     // All nodes that are not members have the id 0, so one of them could take another's receipt for its own.
@@ -217,8 +217,8 @@ export class Outcomes {
     const id = isMember && postponed < MAX_POSTPONED && this.isAble(target) ? this.newId() : undefined;
     if (id === undefined) return undefined;
     const { view, env } = this.deps;
-    const mayHedge = isShort && view.replicas(slotOfRow(row)).current.length > 2 && view.supports(target, 'hedging');
-    const windowMs = this.windows.next(target, mayHedge, postponed);
+    const mayHedge = view.replicas(slotOfRow(row)).current.length > 2 && view.supports(target, 'hedging');
+    const windowMs = this.windows.next(target, mayHedge ? runMs : Number.POSITIVE_INFINITY, postponed);
     const beganMs = this.nowMs();
     const tracking: Tracking = {
       origin: this.deps.view.self,

@@ -48,12 +48,15 @@ export class RequestWindows {
     this.view = view;
   }
 
-  /** Returns the window of a write that has expired `postponed` times. */
-  next(member: MemberId, mayHedge: boolean, postponed: number): number {
+  /**
+   * Returns the window of a write that has expired `postponed` times. `runMs` is how long it may take to send and to run,
+   * or Infinity if it cannot be hedged.
+   */
+  next(member: MemberId, runMs: number, postponed: number): number {
     const { view } = this;
     const target = this.targets.get(member);
     if (target !== undefined) target.scale = Math.max(1, target.scale * SHRINKING);
-    const firstMs = mayHedge ? Math.min(this.shortMs(member), LONG_WINDOW_MS) : LONG_WINDOW_MS;
+    const firstMs = Math.min(this.shortMs(member, runMs), LONG_WINDOW_MS);
     return Math.ceil(Math.min((firstMs + REMOTE_ROUND_TRIPS * view.remoteRttMs()) * 2 ** postponed, MAX_WINDOW_MS));
   }
 
@@ -74,8 +77,10 @@ export class RequestWindows {
     this.targets.set(member, { scale, aheadMs, seenMs: stampMs });
   }
 
-  private shortMs(member: MemberId): number {
-    return PATIENCES * this.view.patienceMs(member) * (this.targets.get(member)?.scale ?? 1);
+  /** A long write is not hedged before a patience and its `runMs` have passed, so its window lasts until then. */
+  private shortMs(member: MemberId, runMs = 0): number {
+    const patienceMs = this.view.patienceMs(member);
+    return Math.max(PATIENCES * patienceMs, patienceMs + runMs) * (this.targets.get(member)?.scale ?? 1);
   }
 }
 
