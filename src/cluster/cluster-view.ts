@@ -20,6 +20,8 @@ export interface DelayView {
   isOnlyBehind(id: MemberId): boolean;
   /** Returns a few usual round trips to the member: how long one answer may take. It is 0 for this node. */
   patienceMs(id: MemberId): number;
+  /** Returns how long the member has owed the answer to a PING, or 0 if it owes none. */
+  silentMs(id: MemberId): number;
   /**
    * Finds out, within one patience, whether the member is late. Requests do that by themselves. So this is for those
    * who wait for a member without having asked it anything, as for its lock.

@@ -130,6 +130,10 @@ export class PeerDelays {
     return (this.options.peers.get(name)?.timing ?? UNMEASURED).patienceMs;
   }
 
+  silentMs(name: NodeName): number {
+    return this.options.peers.get(name)?.timing.silentMs ?? 0;
+  }
+
   probe(name: NodeName): void {
     this.options.peers.get(name)?.pingTimed();
   }

@@ -82,6 +82,11 @@ export class PeerTiming {
     return this.sentMs;
   }
 
+  /** How long this node has listened in vain for the answer to the PING in flight, or 0 if there is none. */
+  get silentMs(): number {
+    return this.phase === 'pinged' ? this.waitedMs : 0;
+  }
+
   get needsPing(): boolean {
     return this.phase === 'asked' && this.waitedMs >= this.patienceMs;
   }

@@ -7,6 +7,10 @@ export class SteadyDelays implements DelayView {
     return false;
   }
 
+  silentMs(): number {
+    return 0;
+  }
+
   isOnlyBehind(): boolean {
     return false;
   }

@@ -217,6 +217,7 @@ export class Coordinator {
         isInDoubt: (task) => task.isInDoubt === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         lateOf: (tally) => lateOf(view, tally),
+        silentMs: (member) => view.silentMs(member),
         downOf: (tally) => downOf(view, tally),
         remoteRttMs: () => view.remoteRttMs(),
         transferMs: (value) => transferMs(value?.length ?? 0),

@@ -6,6 +6,7 @@ import type { Replicas } from '../../cluster/replicas.ts';
 import { isJournalRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { tallyOf, type Tally } from './quorum.ts';
 import type { Held, RegisterDeps, Result } from './register-deps.ts';
+import { LAST_REPLICAS_MS } from './register-limits.ts';
 import { equalVersions, ZERO_VERSION, type Version } from '../../keyspace/versions/version.ts';
 
 /** A write and its deadline. */
@@ -251,6 +252,25 @@ export function wantsAll<V, C, R>(
   if (isJournalRow(row)) return false;
   if (isFence !== undefined && waiting.every(({ change }) => isFence(change))) return false;
   return !tally.isAll(yes | refused | unable);
+}
+
+/** Returns how long a PREPARE that `wantsAll` waits for a replica. */
+export function lastReplicasMs(deps: { remoteRttMs?(): number }): number {
+  return LAST_REPLICAS_MS + (deps.remoteRttMs?.() ?? 0);
+}
+
+/**
+ * Whether a PREPARE that has its majority waits only for replicas that have been silent for all the time that it would
+ * give them. Otherwise each no-op write during a pause would wait that time anew, and a read may need several.
+ */
+export function awaitsOnlySilent<V, C, R>(
+  { attempt }: RowWork<V, C, R>,
+  deps: Pick<RegisterDeps<V, C, R>, 'silentMs' | 'remoteRttMs'>,
+): boolean {
+  if (attempt === undefined || attempt.result !== undefined || !attempt.isPromised) return false;
+  const { tally, yes, refused, unable } = attempt;
+  const awaited = tally.members.filter((member) => (tally.bitOf(member) & (yes | refused | unable)) === 0);
+  return awaited.every((member) => (deps.silentMs?.(member) ?? 0) >= lastReplicasMs(deps));
 }
 
 /** One failed attempt usually means only that the ballot was too low. */

@@ -42,22 +42,17 @@ import type { ReplicaAnswer, ReplicaRequest } from './replica-message.ts';
 import { Attempt, AttemptTable, type Begun, type Doubt, RowWork, type Waiting } from './register-attempt.ts';
 import {
   awaitsOnlyLate,
+  awaitsOnlySilent,
   changesOf,
   doubtOf,
   isDecisive,
+  lastReplicasMs,
   leftOutOf,
   requeueNoOps,
   shouldYield,
   wantsAll,
 } from './register-attempt.ts';
-import {
-  backoffMs,
-  CEILING_TRIES,
-  DEFAULT_LIMITS,
-  LAST_REPLICAS_MS,
-  MAX_MARK_AHEAD_MS,
-  PROMPT_RETRIES,
-} from './register-limits.ts';
+import { backoffMs, CEILING_TRIES, DEFAULT_LIMITS, MAX_MARK_AHEAD_MS, PROMPT_RETRIES } from './register-limits.ts';
 import type { Replicas } from '../../cluster/replicas.ts';
 import { EngineError } from '../../engine/engine-error.ts';
 import type {
@@ -384,7 +379,7 @@ export class RegisterCore<V, C, R> {
     if (nowMs < this.nextTickMs) return;
     for (const work of this.rows.values()) {
       const attempt = work.attempt;
-      const isDue = work.dueMs <= nowMs;
+      const isDue = work.dueMs <= nowMs || awaitsOnlySilent(work, this.deps);
       if (!isDue && !awaitsOnlyLate(work, this.deps, nowMs)) continue;
       if (attempt?.result !== undefined) this.fail(work, attempt, nowMs);
       else if (attempt?.isPromised === true) this.promised(work, attempt, nowMs);
@@ -444,8 +439,7 @@ export class RegisterCore<V, C, R> {
   private judgePrepare(work: RowWork<V, C, R>, attempt: Attempt<V, R>, nowMs: number): void {
     if (!attempt.isPromised) {
       if (attempt.tally.isHopeless(attempt.refused | attempt.unable)) this.backOff(work, nowMs);
-    } else if (wantsAll(work, attempt, this.deps))
-      work.dueMs = Math.min(work.dueMs, nowMs + LAST_REPLICAS_MS + (this.deps.remoteRttMs?.() ?? 0));
+    } else if (wantsAll(work, attempt, this.deps)) work.dueMs = Math.min(work.dueMs, nowMs + lastReplicasMs(this.deps));
     else this.promised(work, attempt, nowMs);
   }
 

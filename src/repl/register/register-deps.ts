@@ -62,6 +62,8 @@ export interface RegisterDeps<V, C, R> {
   maxBatchOn?(row: RowName, value: V | undefined): number;
   /** Returns the other replicas that are late, as a mask, provided that the prompt ones are a majority. The default is 0. */
   lateOf?(tally: Tally): number;
+  /** Returns how long the member has owed the answer to a PING. The default is 0. */
+  silentMs?(member: MemberId): number;
   /** Returns the unhealthy replicas, as a mask. The default is 0. */
   downOf?(tally: Tally): number;
   /** Whether another node coordinates the row, and these writes can be sent there. The default is false. */

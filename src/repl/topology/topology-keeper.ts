@@ -81,7 +81,10 @@ export interface KeeperOptions {
   readonly identity: NodeName;
   readonly values: DurableValues;
   readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> & {
-    readonly delays: Pick<PeerDelays, 'lateNodes' | 'isLate' | 'isOnlyBehind' | 'patienceMs' | 'probe' | 'onChange'>;
+    readonly delays: Pick<
+      PeerDelays,
+      'lateNodes' | 'isLate' | 'isOnlyBehind' | 'patienceMs' | 'silentMs' | 'probe' | 'onChange'
+    >;
   };
   /** Whether SWIM reports the node as dead or as having left. */
   isGone(name: NodeName): boolean;
@@ -212,6 +215,10 @@ export class TopologyKeeper implements ClusterView {
 
   isOnlyBehind(id: MemberId): boolean {
     return this.bus.delays.isOnlyBehind(this.nameOf(id));
+  }
+
+  silentMs(id: MemberId): number {
+    return this.bus.delays.silentMs(this.nameOf(id));
   }
 
   patienceMs(id: MemberId): number {

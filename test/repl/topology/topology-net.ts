@@ -239,6 +239,7 @@ export class TopologyNet {
         lateNodes: 0,
         isLate: () => false,
         isOnlyBehind: () => false,
+        silentMs: () => 0,
         patienceMs: () => 100,
         probe: () => {},
         onChange: new Emitter(),

@@ -1,9 +1,12 @@
 /** A late node costs the clients of the others a few round trips, and their writes take effect once. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { LAST_REPLICAS_MS } from '../../../src/repl/register/register-limits.ts';
 import { must } from '../../../src/util/assert.ts';
 import { counterOf } from '../../support/counters.ts';
 import { clusterOf } from './inside-repair.ts';
+import { rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { sendPipeline } from './pipeline-schedules.ts';
 import { repliesTo } from './round-trips.ts';
@@ -96,6 +99,41 @@ for (const bytes of [500_000, 5_000_000]) {
     assert.equal(await stage.ask(first, 'LLEN', 'k'), ':1');
   });
 }
+
+scenario('a long write does not wait out the longest window at a paused coordinator', async (seed) => {
+  const { stage, first, origin, machine } = await cast(seed);
+  machine(first).pause();
+  assert.equal(await promptly(stage, () => stage.ask(origin, 'HINCRBY', 'k', 'f'.repeat(17_000), '1')), ':1');
+});
+
+scenario('a coordinator is found late if it pauses after the first PING for a write', async (seed) => {
+  const { stage, first, origin, machine } = await cast(seed);
+  const { coordinator, keeper } = clusterOf(machine(first));
+  mock.method(coordinator, 'changeDirectly', () => false);
+  const submit = mock.method(coordinator, 'submit', () => undefined);
+  const reply = stage.begin(origin, 'INCR', 'k');
+  await stage.loop.advance(10 * ROUND_TRIP_MS);
+  assert.ok(submit.mock.callCount() > 0, 'the write waits at the coordinator');
+  machine(first).pause();
+  await stage.loop.advance(20 * ROUND_TRIP_MS);
+  assert.ok(clusterOf(machine(origin)).keeper.isLate(keeper.self));
+  assert.equal(await stage.loop.settle(reply), ':1');
+});
+
+scenario('no-op writes give a silent replica its time once, and not each anew', async (seed) => {
+  const { stage, first, third, machine } = await cast(seed);
+  const { coordinator } = clusterOf(machine(first));
+  const noOpWriteMs = async (key: string): Promise<number> => {
+    const startMs = stage.nowMs;
+    await stage.loop.settle(new Promise<void>((done) => coordinator.repairByNoOpWrite(rowOf(key), done)));
+    return stage.nowMs - startMs;
+  };
+  machine(third).pause();
+  assert.ok((await noOpWriteMs('k')) >= LAST_REPLICAS_MS);
+  await stage.loop.advance(10 * ROUND_TRIP_MS);
+  const tookMs = await noOpWriteMs('{k}other');
+  assert.ok(tookMs < LAST_REPLICAS_MS / 2, `it took ${tookMs} ms`);
+});
 
 scenario('a coordinator that was overtaken still publishes the message of its write', async (seed) => {
   const { stage, first, second, third, origin, cut } = await cast(seed);
