@@ -318,8 +318,9 @@ export class ReadCore<V> {
   private wake(nowMs: number): void {
     if (nowMs < this.nextTickMs) return;
     for (const work of this.attempts.values()) {
-      if (work.dueMs > nowMs) continue;
-      if (work.phase === 'quorum') this.askAll(work, nowMs);
+      if (this.isOutdated(work)) this.begin(work, nowMs);
+      else if (work.dueMs > nowMs) continue;
+      else if (work.phase === 'quorum') this.askAll(work, nowMs);
       else if (work.phase === 'backoff') this.begin(work, nowMs);
       else if (work.phase === 'others' && this.mayWait(work, nowMs) && this.chosen(work) === undefined) {
         work.askedAgain = 0;
@@ -331,6 +332,14 @@ export class ReadCore<V> {
   }
 
   // --- decisions ---------------------------------------------------------------------------------------------------
+
+  /**
+   * Whether a replica has refused the round, and the slot has other replicas by now. The round might otherwise wait until
+   * its timeout for a silent replica that the new ones do not need.
+   */
+  private isOutdated({ phase, failed, tally, row }: ReadWork<V>): boolean {
+    return phase === 'all' && failed !== 0 && tally !== tallyOf(this.deps.replicas(slotOfRow(row)));
+  }
 
   /** Starts a round by asking just enough replicas for a quorum. */
   private begin(work: ReadWork<V>, nowMs: number): void {

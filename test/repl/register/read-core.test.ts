@@ -12,14 +12,16 @@ const HEDGE_MS = 7;
 /** One read, step by step; effects are shown as text. */
 class Script {
   readonly core: ReadCore<string>;
+  replicas: Replicas;
   nowMs = 0;
   hedgeAfterMs: (members: readonly number[]) => number = () => HEDGE_MS;
   private attempt = 0;
 
   constructor(replicas: Replicas, maxReads?: number) {
+    this.replicas = replicas;
     this.core = new ReadCore<string>({
       deps: {
-        replicas: () => replicas,
+        replicas: () => this.replicas,
         rank: (members) => members,
         hedgeAfterMs: (members) => this.hedgeAfterMs(members),
         isReference: (value) => value === 'reference',
@@ -229,4 +231,16 @@ void test('a reader that is no replica waits for the last one by its latency, an
   script.held(1, 2);
   script.held(1, 2, 'new');
   assert.deepEqual([script.wake(), script.nowMs], [['settle'], HEDGE_MS]);
+});
+
+void test('a read that was refused at the end of a move starts over without the silent replica', () => {
+  const script = new Script({ current: [1, 2, 3], incoming: [] });
+  script.start(1, 5_000);
+  script.held(1, 5, 'v');
+  script.answer(2, { kind: 'stale', epoch: 2 });
+  script.replicas = { current: [1, 2, 4], incoming: [] };
+  script.wake();
+  assert.ok(script.nowMs < HEDGE_MS, `it waited ${script.nowMs} ms`);
+  script.held(1, 5, 'v');
+  assert.match(script.held(2, 5).join(), /done/);
 });
