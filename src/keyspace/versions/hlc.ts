@@ -29,8 +29,14 @@ export const CEILING_STEP_MS = 3_000;
  */
 export const SHORT_STEP_MS = 250;
 
-/** A new ceiling is persisted when the clock comes this close to the old one, so that no write waits for the disk. */
+/** A new ceiling is persisted before the clock comes this close to the old one, so that no write waits for the disk. */
 const CEILING_MARGIN_MS = 1_000;
+
+/**
+ * The renewal begins at this many times the margin. Within the margin stamps stand still, and forwarded writes would
+ * expire until the timer had come and the disk had answered.
+ */
+const RENEWAL_FACTOR = 1.25;
 
 /**
  * After this long without a stamp, the ceiling is no longer renewed, so that an idle node writes nothing. The next
@@ -79,7 +85,6 @@ export class Hlc {
   private readonly wallMs: () => number;
   private readonly persist: (ceiling: number) => void | Promise<void>;
   private readonly ceilingStepMs: number;
-  private readonly ceilingMarginMs: number;
   private readonly maxAheadMs: number;
   /** Stamps below the ceiling that are kept back for when the disk is slow to persist the next one. */
   private readonly reserved: number;
@@ -106,9 +111,8 @@ export class Hlc {
     this.persist = (ceiling) => options.persist(ceiling);
     this.persistNow = options.persistNow;
     this.ceilingStepMs = options.ceilingStepMs ?? CEILING_STEP_MS;
-    this.ceilingMarginMs = options.ceilingMarginMs ?? CEILING_MARGIN_MS;
     this.maxAheadMs = options.maxAheadMs ?? MAX_AHEAD_MS;
-    this.reserved = this.ceilingMarginMs * STAMPS_PER_MS;
+    this.reserved = (options.ceilingMarginMs ?? CEILING_MARGIN_MS) * STAMPS_PER_MS;
     this.ceiling = options.ceiling;
     this.last = Math.max(options.ceiling, this.nowMs() * STAMPS_PER_MS);
     const isShort = this.aheadMs > this.ceilingStepMs && SHORT_STEP_MS < this.ceilingStepMs;
@@ -229,7 +233,7 @@ export class Hlc {
     // The wall clock may have been set back.
     this.nearEnough = 0;
     const wall = Math.max(this.last < this.shortUpTo ? 0 : this.last, this.nowMs() * STAMPS_PER_MS);
-    if (wall + this.ceilingMarginMs * STAMPS_PER_MS <= this.ceiling || this.raising !== undefined) return;
+    if (wall + RENEWAL_FACTOR * this.reserved <= this.ceiling || this.raising !== undefined) return;
     this.isIdle = this.persistNow !== undefined && wall - Math.max(this.last, this.woken) > IDLE_MS * STAMPS_PER_MS;
     if (!this.isIdle) this.tryToRaise();
   }
