@@ -7,6 +7,7 @@ import { slotOfRow } from '../../../src/keyspace/rows/row-name.ts';
 import { LEASE_LIMITS } from '../../../src/repl/lease/lease-limits.ts';
 import { candidatesFor } from '../../../src/repl/lease/lease-spread.ts';
 import { FIRST_HOMES } from '../../../src/repl/replica/wide-homes.ts';
+import { Lease } from '../../../src/repl/lease/lease.ts';
 import { must } from '../../../src/util/assert.ts';
 import { runnerModule } from '../../../src/wiring/runner.ts';
 import { times } from '../../bench/patterns/pattern.ts';
@@ -211,6 +212,7 @@ scenario(
         mock.method(partsOf(must(stage.machines[node]?.node, 'it serves'), runnerModule).runner.transactions, 'newId')
           .mock,
     );
+    const steps = mock.method(Lease.prototype, 'step').mock;
     const run = { isOver: false, count: 0 };
     const clients = times(3, async (node) => {
       for (; !run.isOver; run.count++) await stage.beginAll(node, [['MULTI'], ['INCR', a], ['INCR', b], ['EXEC']]);
@@ -222,10 +224,11 @@ scenario(
       [a, b].map((key) => stage.replicasOf(key).includes(3)),
       [false, false],
     );
-    assert.deepEqual(
-      locks.map((each) => each.callCount()),
-      [0, 0, 0],
-    );
+    // Only a revocation can close the journal after an abandoned round, so the transactions that wait then take locks.
+    const abandoned = steps.calls.filter(({ arguments: [{ kind }] }) => kind === 'round-abandoned').length;
+    steps.restore();
+    assert.ok(abandoned <= 1, `${abandoned} rounds were abandoned`);
+    for (const each of locks) assert.ok(each.callCount() <= abandoned, `${each.callCount()} transactions took locks`);
     assert.equal(await stage.ask(3, 'MGET', a, b), `[$${run.count} $${run.count}]`);
   },
 );
