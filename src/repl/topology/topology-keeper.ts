@@ -446,7 +446,8 @@ export class TopologyKeeper implements ClusterView {
       const next = decodeTopology(payload);
       this.encoded.set(next, copyOf(payload));
       if (next.clusterId === this.newest?.clusterId && knowsLosses(next, this.newest)) void this.adopt(next);
-      else this.env.log.error('ignored a topology document of another cluster', { from, cluster: next.clusterId });
+      // A node that has just founded a cluster still hears the members that called it before.
+      else this.env.log.warn('ignored a topology document of another cluster', { from, cluster: next.clusterId });
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
       this.env.log.error('malformed topology document from peer', { from, reason: thrown.message });
