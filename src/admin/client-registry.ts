@@ -4,6 +4,7 @@
  * Invariant: `server.clients` holds exactly the admitted clients whose connection is not closed.
  */
 
+import { stampMs } from '../env/env.ts';
 import type { AclUser } from '../dispatch/acl/acl-user.ts';
 import { DEFAULT_USER } from '../dispatch/acl/acl-users.ts';
 import { Client } from '../dispatch/client.ts';
@@ -38,8 +39,9 @@ export function admit(server: Server, connection: ClientConnection): Client | Er
 
 function newClientId({ clientIds, cluster, config, env, machine }: Server): number {
   const isOfCluster = cluster?.topology !== undefined && config.get('emulate-standalone');
+  // The stamp time does not go back with the wall clock, but lags at a node that has started alone.
   return isOfCluster
-    ? clientIds.ofCluster(cluster.self, env.clock.wallMs())
+    ? clientIds.ofCluster(cluster.self, Math.max(env.clock.wallMs(), stampMs(env.clock)))
     : clientIds.ofMachine(machine.shard?.index);
 }
 

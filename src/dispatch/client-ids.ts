@@ -19,9 +19,9 @@ export class ClientIds {
   }
 
   /** A node that was removed has the number 0. It keeps its former one here, since several such nodes may still serve. */
-  ofCluster(member: number, wallMs: number): number {
+  ofCluster(member: number, nowMs: number): number {
     if (member !== 0) this.member = member;
-    this.tick = Math.max(this.tick + 1, FIRST_TICK + Math.floor(wallMs - FIRST_TICK_MS));
+    this.tick = Math.max(this.tick + 1, FIRST_TICK + Math.floor(nowMs - FIRST_TICK_MS));
     return this.tick * MEMBER_NUMBERS + (this.member % MEMBER_NUMBERS);
   }
 }
