@@ -145,7 +145,7 @@ function call(view: View, args: Args, context: ServerContext, isReadOnly: boolea
   const resumed = scripts.runner.resume(view);
   if (resumed !== undefined) return resumed;
   scripts.runner.begin(view, args, context);
-  if (!view.isGiven) functions.followView(view);
+  if (!view.isShared) functions.followView(view);
   const called = functions.find(args.text(1));
   if (called === undefined) throw new CommandError('ERR Function not found');
   const count = parseInt64(args.bytes, args.starts[2] as number, args.ends[2] as number);

@@ -6,7 +6,7 @@
  */
 
 import { Lifetime } from '../background/lifetime.ts';
-import { Backoff } from '../background/retry.ts';
+import { Backoff, retryMs } from '../background/retry.ts';
 import { type Env, monotonicMs, type Timer } from '../env/env.ts';
 import { wire } from '../util/wire.ts';
 import type { ClusterClock } from './cluster-clock.ts';
@@ -35,9 +35,6 @@ export const startLimits = { waitMs: 1_000 };
 
 /** It waits this many rounds longer for a member that is connected, but too busy to answer. */
 const MAX_MISSED_ROUNDS = 5;
-
-/** The pause between the rounds of a starting node, and between those that refused stamps cause. */
-const RETRY_MS = 100;
 
 const LEAST_MACHINES = 5;
 
@@ -149,7 +146,7 @@ export class TimeRounds {
   private doubt(): void {
     const nowMs = this.nowMs();
     if (nowMs < this.nextDoubtMs) return;
-    this.nextDoubtMs = nowMs + RETRY_MS;
+    this.nextDoubtMs = nowMs + retryMs.CATCH_UP;
     // The caller is in the middle of a request, and must not see the time change.
     this.options.env.timers.atTickEnd(() => this.begin());
   }
@@ -211,7 +208,7 @@ export class TimeRounds {
     const isPatient = nowMs < this.patientUntilMs || (round.hasMissed && this.missedRounds <= MAX_MISSED_ROUNDS);
     if (clock.standing === 'starting' && isPatient && !isSettled(verdict.standing) && !isOutvoted(whole)) {
       this.timer?.cancel();
-      this.timer = this.life.after(this.options.env.timers, RETRY_MS, () => this.begin());
+      this.timer = this.life.after(this.options.env.timers, retryMs.CATCH_UP, () => this.begin());
       return;
     }
     if (round.isWide || electorate.machines >= whole.machines) this.follow(verdict, round);

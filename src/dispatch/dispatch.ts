@@ -12,10 +12,8 @@
  */
 
 import { INDEXED_DATABASE } from '../keyspace/rows/row-key.ts';
-import { isStorageError } from '../engine/engine-error.ts';
 import { type Store, whenDurable } from '../engine/store.ts';
 import { tickEnd } from '../env/env.ts';
-import { NEVER_LONG } from '../keyspace/cells/long-host.ts';
 import { LongWrite } from '../keyspace/cells/long-write.ts';
 import { activity } from '../util/activity.ts';
 import { announce } from './observe/subjects.ts';
@@ -27,7 +25,7 @@ import type { Keyspace } from '../keyspace/rows/keyspace.ts';
 import { Args } from '../commands/args.ts';
 import { isNothing, BLOCKED_HOST, hasLeft } from './blocking/blocked-clients.ts';
 import { type AnyCommand, type Client, type ClientContext, QueuedRun } from './client.ts';
-import { countLookups } from './effects/collector.ts';
+import { countLookups, mayShowRows } from './effects/collector.ts';
 import { Run } from './effects/run.ts';
 import { type ClusterDeps, ROUTER, type Router, type SolePath } from './cluster/router.ts';
 import { errorReplyOf } from './error-reply.ts';
@@ -41,7 +39,7 @@ import { CommandError } from '../commands/errors.ts';
 import { localOnly, OVERLOADED } from '../commands/errors-cluster.ts';
 import { AFTER_PENDING, type AfterPending, PendingReply, whenSettled } from './pending-reply.ts';
 import { Refusals, unknownCommand } from './refusals.ts';
-import { ErrorReply, NULL_ARRAY, ownBytes, type Reply, SimpleString } from '../commands/reply.ts';
+import { ErrorReply, NULL_ARRAY, ownBytes, type Reply } from '../commands/reply.ts';
 import { overTicks } from '../commands/sliced.ts';
 import type { Server } from './server-state.ts';
 import { WritePace } from './write-pace.ts';
@@ -64,6 +62,9 @@ interface Done {
 
 /** A script that has started over this often pauses at the next missing block instead. */
 const SLOW_ROUNDS = 32;
+
+/** A sole replica cannot pause a command at a missing block. After this many, the command takes its usual route. */
+const MAX_SOLE_LOADS = 8;
 
 /** Commands within this many microseconds share one reading of the wall clock, which counts milliseconds. */
 const WALL_CLOCK_STEP_US = 250;
@@ -278,24 +279,17 @@ export class Dispatcher {
     }
   }
 
-  /** `hasWaited`: the command has been delayed already, for example to load a block. */
-  private route(
-    client: Client,
-    command: AnyCommand,
-    args: Args,
-    hasWaited = false,
-  ): Reply | Promise<Reply> | PendingReply {
+  /** `loads`: how often the command has waited for the disk at a sole replica. */
+  private route(client: Client, command: AnyCommand, args: Args, loads = 0): Reply | Promise<Reply> | PendingReply {
     const { cluster } = this;
     if (command.runs === 'queue') this.refusals.markRevoked(client);
     if (cluster?.takes(command) === true) {
       const { sole } = cluster;
-      const own =
-        sole?.admits(client, command, args) === true ? this.runAsSoleReplica(sole, client, command, args) : undefined;
-      if (own instanceof Miss) {
-        // A miss may keep a cursor open until it is loaded. A failure to load shows again in the next attempt.
-        const loaded = own.load().catch(() => undefined);
-        if (!hasWaited) return this.runLater(client, command, args.copy(), loaded);
-      } else if (own !== undefined) return own;
+      // Earlier commands of the connection must take effect first.
+      if (client.cluster.count === 0 && sole?.admits(client, command, args) === true) {
+        const own = this.runAsSoleReplica(sole, client, command, args, loads);
+        if (own !== undefined) return own;
+      }
       this.endedUs = 0;
       const reply = this.startShared(cluster, client, command, args);
       if (reply !== undefined) return reply;
@@ -333,37 +327,31 @@ export class Dispatcher {
     }
   }
 
-  /**
-   * Like `runNow`, for a key of which this node is the only replica. If the command does not succeed within this tick,
-   * it has no effect, and the result is the `Miss` or undefined. Its usual route then finds the same error, if any.
-   */
-  private runAsSoleReplica(sole: SolePath, client: Client, command: AnyCommand, args: Args): Reply | Miss | undefined {
-    const { server, view, run } = this;
+  /** Like `runNow`, in a cluster. Returns undefined if the command must take its usual route. */
+  private runAsSoleReplica(
+    sole: SolePath,
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    loads: number,
+  ): Reply | Promise<Reply> | undefined {
+    const { server, run } = this;
     const startUs = this.endedUs > 0 ? this.endedUs : server.env.clock.monotonicUs();
-    this.begin(run, view, command, client, this.wallMs(startUs));
-    view.mayStream = false;
-    view.long = NEVER_LONG;
-    let reply: Reply;
-    let written = 0;
-    try {
-      if (command.isLong?.(view, args) === true) return undefined;
-      reply = this.runHandler(run, view, command, args, client.context) as Reply;
-      if (!sole.mayCommit(view)) return undefined;
-    } catch (thrown) {
-      return thrown instanceof Miss ? thrown : undefined;
+    const outcome = sole.run(run, client, command, args, this.wallMs(startUs), true);
+    if (outcome instanceof Miss) {
+      // A miss may keep a cursor open until it is loaded. A failure to load shows again in the next attempt.
+      const loaded = this.prefetch(client, command, args, outcome).catch(() => undefined);
+      return loads < MAX_SOLE_LOADS ? this.runLater(client, command, args.copy(), loaded, loads + 1) : undefined;
     }
-    view.showsBytes = mayShowRows(command, reply);
-    try {
-      if (command.access !== 'read') written = this.keyspace.commit(view);
-    } catch (thrown) {
-      if (isStorageError(thrown)) return undefined;
-      throw thrown;
-    }
-    sole.committed(client, view, written > 0);
-    this.sequence = Math.max(view.sequenceSeen, written);
-    this.publish(client, command, args, run);
+    if (!outcome) return undefined;
+    const { reply } = run;
+    const { sequence } = sole;
+    const served = this.publish(client, command, args, run);
     this.endedUs = server.observer.after(client, command, args, startUs, reply);
-    return reply;
+    this.sequence = sequence;
+    if (served === undefined) return reply;
+    const kept = ownBytes(reply);
+    return Promise.all([served, whenDurable(this.store, sequence)]).then(() => kept);
   }
 
   private runNow(client: Client, command: AnyCommand, args: Args): Reply | Promise<Reply> {
@@ -378,7 +366,7 @@ export class Dispatcher {
       view.showsBytes = mayShowRows(command, reply);
       this.commit(view, client, command);
       const parked = this.park(view, client, command, args, reply);
-      this.publish(client, command, args, run);
+      void this.publish(client, command, args, run);
       if (parked !== undefined) return parked;
     } catch (thrown) {
       view.closeStreams();
@@ -428,10 +416,13 @@ export class Dispatcher {
     this.server.blocked.databasesChanged(view);
   }
 
-  /** Requires: it is the tick of the commit, so no change can have been missed, and waiters are served at once. */
-  private publish(client: Client, command: AnyCommand, args: Args, run: Run): void {
+  /**
+   * Requires: it is the tick of the commit, so no change can have been missed. A standalone node serves the waiters at
+   * once, and a member of a cluster by the time that the promise resolves.
+   */
+  private publish(client: Client, command: AnyCommand, args: Args, run: Run): Promise<void> | undefined {
     for (const part of run.parts) if (part instanceof QueuedRun) this.publishQueued(client, part);
-    void this.server.publisher.publish(client, command, args, run, Infinity);
+    return this.server.publisher.publish(client, command, args, run, Infinity);
   }
 
   private publishQueued(client: Client, run: QueuedRun): void {
@@ -550,7 +541,7 @@ export class Dispatcher {
         const sinceUs = env.clock.monotonicUs();
         activity.begin(this.server.stats.commands.of(command).cause);
         this.commit(view, client, command);
-        this.publish(client, command, args, run);
+        void this.publish(client, command, args, run);
         return { reply: run.reply, sequence: this.sequence, sinceUs };
       },
     });
@@ -567,7 +558,7 @@ export class Dispatcher {
     const reply = this.runHandler(run, view, command, args, client.context);
     this.commit(view, client, command);
     const parked = this.park(view, client, command, args, reply);
-    this.publish(client, command, args, run);
+    void this.publish(client, command, args, run);
     if (parked !== undefined) return { reply: null, sequence: 0, parked };
     return { reply: reply instanceof Promise ? reply : ownBytes(reply), sequence: this.sequence };
   }
@@ -689,7 +680,13 @@ export class Dispatcher {
     return reply;
   }
 
-  private async runLater(client: Client, command: AnyCommand, args: Args, delay?: Promise<void>): Promise<Reply> {
+  private async runLater(
+    client: Client,
+    command: AnyCommand,
+    args: Args,
+    delay?: Promise<void>,
+    loads = 0,
+  ): Promise<Reply> {
     const { once } = client.cluster;
     const sinceUs = this.server.env.clock.monotonicUs();
     await delay;
@@ -701,7 +698,7 @@ export class Dispatcher {
     if (refused !== undefined) return refuseQueued(client, command, refused);
     client.cluster.once = once;
     this.endedUs = 0;
-    const reply = this.route(client, command, args, true);
+    const reply = this.route(client, command, args, loads);
     client.cluster.once = undefined;
     if (reply instanceof Promise) return await reply;
     if (reply instanceof PendingReply) return await whenSettled(reply);
@@ -739,7 +736,7 @@ export class Dispatcher {
     const reply = this.failed(client, command, thrown);
     if (thrown instanceof HandlerFault) run.clear();
     else run.dropChanges();
-    this.publish(client, command, args, run);
+    void this.publish(client, command, args, run);
     return reply;
   }
 
@@ -757,6 +754,7 @@ export class Dispatcher {
     const { env, collector } = this.server;
     const startUs = env.clock.monotonicUs();
     let reply: Reply | Promise<Reply>;
+    view.long?.checkTime?.(startUs);
     try {
       checkArguments(args);
       // A client may begin to wait for a key, or to track it, while a later script of this EXEC pauses.
@@ -771,12 +769,6 @@ export class Dispatcher {
     else run.reply = reply;
     run.workUs = env.clock.monotonicUs() - startUs;
   }
-}
-
-/** Whether a reply may refer to the bytes of rows. That of a script is made of Lua's strings. */
-function mayShowRows({ runs }: AnyCommand, reply: Reply | Promise<Reply>): boolean {
-  if (typeof reply === 'number' || reply instanceof SimpleString) return false;
-  return runs === undefined || runs === 'queue';
 }
 
 /** Whether the view changes rows: shared rows change only by their registers, never by this node alone. */

@@ -160,7 +160,7 @@ function addWatches(server: Server, view: View, args: Args, client: Client): voi
   const marks: WatchedKey[] = [];
   for (let i = 1; i < args.count; i++) {
     const key = args.at(i);
-    marks.push({ database: view.database, key: key.slice(), mark: view.row(key).mark });
+    marks.push({ database: view.database, key: key.slice(), mark: view.markOf(view.row(key)) });
   }
   for (const watched of marks) {
     if (isWatched(client, watched)) continue;
@@ -205,7 +205,6 @@ function exec(run: Run, view: View, context: ClientContext, runQueued: RunQueued
   }
   if (client.execRested === undefined && client.watched.some((watched) => isChanged(view, watched))) {
     client.database = client.execBegun?.before ?? client.database;
-    forgetTransaction(client);
     return NULL_ARRAY;
   }
   const runs = runQueue(view, queue, context, runQueued);
@@ -258,7 +257,7 @@ function changesSubscriptions({ command }: QueuedCommand): boolean {
 }
 
 function isChanged(view: View, watched: Client['watched'][number]): boolean {
-  return isRowChanged(watched.mark, view.row(watched.key, watched.database).mark);
+  return isRowChanged(watched.mark, view.markOf(view.row(watched.key, watched.database)));
 }
 
 /** A command that is refused while MULTI queues dooms the transaction; a refused EXEC ends it. */

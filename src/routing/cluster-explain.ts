@@ -18,14 +18,14 @@ import { plan, Planned, planOf } from './cluster-plan.ts';
 import type { LineScheduler } from './pipeline/line-scheduler.ts';
 import { type AnyPath, FLUSH_MARKER, LOCAL, route, type Route, type Shortcut, type Write } from './route.ts';
 import type { SeveralRows } from './several-rows.ts';
-import type { SoleReplica } from './sole-replica.ts';
+import type { SoleRunner } from './sole-runner.ts';
 import type { Clock } from '../env/env.ts';
 import type { ClusterRouter } from './cluster-router.ts';
 
 interface ExplainedRunner extends SeveralRowsDeps {
   readonly router: ClusterRouter;
   readonly lines: LineScheduler;
-  readonly sole: SoleReplica | undefined;
+  readonly sole: SoleRunner | undefined;
 }
 
 interface ExplainDeps {

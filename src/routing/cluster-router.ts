@@ -42,7 +42,7 @@ import { joinsLine, LineEntries } from './pipeline/line-entries.ts';
 import { ClientCommand } from './client-command.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import type { SeveralRows } from './several-rows.ts';
-import type { SoleReplica } from './sole-replica.ts';
+import type { SoleRunner } from './sole-runner.ts';
 import { movedText } from '../dispatch/cluster/shard.ts';
 import { keyIndexes } from '../commands/table.ts';
 import { forgetTransaction } from '../dispatch/transaction.ts';
@@ -53,13 +53,13 @@ const ANY_ROW: RowName = '\0\0\0';
 
 interface RouterDeps extends SeveralRowsDeps {
   readonly lines: LineScheduler;
-  readonly sole: SoleReplica | undefined;
+  readonly sole: SoleRunner | undefined;
   requestTimeoutMs(): number;
   runPart(client: Client, words: Args): Promise<Run>;
 }
 
 export class ClusterRouter implements Router {
-  readonly sole: SoleReplica | undefined;
+  readonly sole: SoleRunner | undefined;
   readonly entries: LineEntries;
   private readonly runs: RouterDeps;
   private readonly host: ClusterDeps;

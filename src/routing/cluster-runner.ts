@@ -29,7 +29,7 @@ import { POLICIES_NOT_SPREAD } from '../commands/errors-cluster.ts';
 import { joinedRun, onlyRun, type Ran, Run } from '../dispatch/effects/run.ts';
 import { standInFor } from '../dispatch/no-connection.ts';
 import { whenSettled } from '../dispatch/pending-reply.ts';
-import { ErrorReply, OK, type Reply } from '../commands/reply.ts';
+import { ErrorReply, OK, ownBytes, type Reply } from '../commands/reply.ts';
 import type { PendingRunner } from './pending-run.ts';
 import type { BatchProposer } from '../repl/batch/batch-proposer.ts';
 import { LineScheduler } from './pipeline/line-scheduler.ts';
@@ -41,8 +41,12 @@ import { ClientCommand } from './client-command.ts';
 import { ForwardServer } from './forward-server.ts';
 import type { Server } from '../dispatch/server-state.ts';
 import { SeveralRows } from './several-rows.ts';
-import { ChainNode, type ChainNodeDeps } from './pipeline/chain-node.ts';
+import { ChainNode } from './pipeline/chain-node.ts';
+import type { Replica } from '../repl/replica/replica.ts';
+import type { RowInterest } from '../repl/feeds/row-interest.ts';
 import { SoleReplica } from './sole-replica.ts';
+import { SoleRunner } from './sole-runner.ts';
+import { whenDurable } from '../engine/store.ts';
 import type { SharedRows } from '../dispatch/cluster/shared-rows.ts';
 import { asksEveryNode } from '../dispatch/cluster/shard.ts';
 import { SystemChanges } from './system/system-change.ts';
@@ -93,7 +97,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
    * transactions since the node started.
    */
   readonly writes = { underWay: 0, transactions: 0 };
-  readonly sole: SoleReplica | undefined;
+  readonly sole: SoleRunner | undefined;
   readonly chain: ChainNode | undefined;
   /** Serves commands that other nodes forward. */
   readonly forwardServer: ForwardServer;
@@ -109,7 +113,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     pending?: PendingRunner;
     batches?: BatchProposer;
     /** Without it, no command runs directly on this node's store. */
-    local?: Pick<ChainNodeDeps, 'replica' | 'interest'>;
+    local?: { readonly replica: Replica; readonly interest: RowInterest };
     transfers: TransferDeps;
     streams: RemoteStreams;
     changePolicies: ChangePolicies;
@@ -195,9 +199,13 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
       sourceOf: (kind, name) => (kind === 'digest' ? server.scripts.find(name)?.body : server.functions.codeOf(name)),
     });
     const { local, batches: proposer } = options;
-    const sole = (this.sole = local && new SoleReplica({ ...local, server, view, levels: this.levels, coordinator }));
-    this.chain =
-      local && sole && proposer && new ChainNode({ ...local, server, table: this.host.table, sole, proposer });
+    if (local !== undefined) {
+      const { levels, systemRows } = this;
+      const { replica } = local;
+      const sole = new SoleReplica({ ...local, server, view, coordinator });
+      this.sole = new SoleRunner({ server, sole, levels, claims: replica.claims, systemRows });
+      this.chain = proposer && new ChainNode({ replica, server, table: this.host.table, sole, levels, proposer });
+    }
     this.lines = new LineScheduler({
       runs: this,
       server,
@@ -316,6 +324,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     return {
       ...coordinator.counts,
       ...this.lines.counts,
+      ...this.sole?.counts,
       ...forwarder.counts,
       ...forwarder.outcomes?.counts,
       ...levelRunner.counts,
@@ -366,6 +375,21 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     handler.begin(client.database);
     for (const i of keyIndexes(command, args)) handler.given.give(this.rowAt(client.database, args, i), undefined);
     return handler.run({ command, args, database: client.database }, client).reply;
+  }
+
+  /** Makes a try on the local store. Returns undefined, and has done nothing, unless this node is the sole replica of its keys. */
+  runAsSoleReplica(client: Client, command: AnyCommand, words: Args): Promise<Run> | undefined {
+    const { sole } = this;
+    if (sole?.admits(client, command, words) !== true) return undefined;
+    const { env, publisher, keyspace } = this.server;
+    const run = new Run();
+    const outcome = sole.run(run, client, command, words, env.clock.wallMs(), false);
+    // A miss may keep a cursor open until it is loaded.
+    if (typeof outcome === 'object') outcome.load().catch(() => undefined);
+    if (outcome !== true) return undefined;
+    run.reply = ownBytes(run.reply);
+    publisher.announce(run);
+    return whenDurable(keyspace.store, sole.sequence).then(() => run);
   }
 
   async runUncounted(client: Client, words: Args): Promise<Reply> {

@@ -86,6 +86,7 @@ interface BlockingCommand {
 
 export class ClusterWaits implements SharedWaits {
   readonly starting = new Set<Waiter>();
+  isFinishing = false;
   private readonly server: Server;
   private readonly blocked: BlockedClients;
   private readonly rows: ClusterRunner;
@@ -104,7 +105,6 @@ export class ClusterWaits implements SharedWaits {
   private readonly underWay = new Set<Promise<unknown>>();
   /** The number of tries that may write, and of elements that are being put back. */
   private pops = 0;
-  private isFinishing = false;
   private handedOutMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
 
@@ -389,11 +389,15 @@ export class ClusterWaits implements SharedWaits {
     return true;
   }
 
+  noteHandOut(): void {
+    this.handedOutMs = monotonicMs(this.server.env.clock);
+  }
+
   /** Publishes a try that has found something in `row`. Returns false if the client has gone. */
   private handOut(waiter: Waiter, run: Run, startUs: number, row?: RowName): boolean {
     const { client, command, args, sinceUs } = waiter;
     const { env, publisher } = this.server;
-    this.handedOutMs = monotonicMs(env.clock);
+    this.noteHandOut();
     const isWaiting = this.isWaiting(waiter);
     const served = isWaiting
       ? this.blocked.end(waiter, run, 0, Math.max(run.workUs, env.clock.monotonicUs() - startUs))
@@ -489,7 +493,7 @@ export class ClusterWaits implements SharedWaits {
     if (!this.isWaiting(waiter) || this.isFinishing) return true;
     const startUs = this.server.env.clock.monotonicUs();
     const words = blocks.only(args, at);
-    const relaying = this.relay(waiter, words);
+    const relaying = this.rows.runAsSoleReplica(client, waiter.command, words) ?? this.relay(waiter, words);
     const relayed = relaying && (await relaying);
     if (relayed === undefined && !this.isWaiting(waiter)) return true;
     const run = relayed ?? (await this.rows.runPart(client, words, waiter.beyond));

@@ -1,6 +1,6 @@
 /**
  * A key is *plain* if a write of it stores what the command says and does nothing else. Only then may a command take a
- * shortcut: a SET without a view (row-handler.ts), or a run on the local store (sole-replica.ts). A feature that adds
+ * shortcut: a SET without a view (row-handler.ts), or a chained batch (pipeline/chain-node.ts). A feature that adds
  * to a write must be named here.
  */
 

@@ -135,7 +135,7 @@ const KEY_PATHS = ['fast-path', 'coordinator', 'lease', 'two-phase-commit', 'eve
 
 /**
  * These depend on a write's connection and on the outcome of its handler, and a write that they decline has had no effect.
- * The dispatcher tries the first before it creates a write at all (sole-replica.ts). `route` chooses the others for a line.
+ * The dispatcher tries the first before it creates a write at all (sole-runner.ts). `route` chooses the others for a line.
  */
 const SHORTCUTS = ['sole-replica', 'chain', 'batch'] as const;
 

@@ -49,7 +49,7 @@ import { WholeWanted } from '../dispatch/scripts/script-wholes.ts';
 import { hasStreams, StreamedBulk } from '../commands/streamed-bulk.ts';
 import { LargeValues } from './large-values.ts';
 import { NO_UPLOADS } from './write-in-parts.ts';
-import { type RowPolicies, NO_ROW_POLICIES } from '../keyspace/state/row-policies.ts';
+import { applyPolicyTtl, type RowPolicies, NO_ROW_POLICIES } from '../keyspace/state/row-policies.ts';
 import { isPlainKey } from './plain-keys.ts';
 import { WatchedStreams } from './watched-streams.ts';
 import { TimeLimit } from './time-limit.ts';
@@ -546,7 +546,7 @@ export class RowHandler {
       for (let i = 0; i < view.rowCount; i++) {
         const row = view.rows[i] as Row;
         if (row.link === undefined) continue;
-        this.applyTtl(row);
+        applyPolicyTtl(this.policies, row, view.nowMs);
         this.server.keyspace.sealLinked(view, row);
       }
       return undefined;
@@ -555,14 +555,6 @@ export class RowHandler {
       if (error === undefined) throw this.missIfDamaged(thrown);
       return error;
     }
-  }
-
-  /** Gives a key that was created or overwritten without a deadline that of its policy. */
-  private applyTtl(row: Row): void {
-    const { policies } = this;
-    if (!policies.shapesWrites || !row.live || !row.isNew || row.expiresAtMs !== 0) return;
-    const ttlMs = row.link?.isSealed === true ? 0 : policies.ttlMsOf(recurringText(row.head, 0, row.headLength));
-    if (ttlMs > 0) row.expiresAtMs = this.view.nowMs + ttlMs;
   }
 
   /** Returns the new state of the only given row. */
@@ -591,7 +583,7 @@ export class RowHandler {
       if (notify.isActive) runsOf(ran)[0]?.addFirstNote(expiredNote(view, row));
       return tombstoneOf(state);
     }
-    this.applyTtl(row);
+    applyPolicyTtl(this.policies, row, view.nowMs);
     if (isUploaded) {
       const modified = row.isSeen ? ballot : modifiedOf(state);
       return stateToUpload({ type: row.storedType, expiresAtMs: row.expiresAtMs, modified }, row.elements as Elements);

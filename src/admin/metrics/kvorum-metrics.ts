@@ -62,6 +62,11 @@ const FIELDS: Readonly<Record<string, Described>> = {
     type: 'counter',
     help: 'writes that this node made on the one-round fast path',
   },
+  sole_replica_writes: {
+    name: 'sole_replica_writes_total',
+    type: 'counter',
+    help: 'writes, scripts and transactions that this node committed as the only replica of their keys',
+  },
   batches: { name: 'batches_total', type: 'counter', help: 'batches of pipelined commands that this node started' },
   chained_batches: {
     name: 'chained_batches_total',

@@ -70,6 +70,10 @@ export interface SharedWaits {
   readonly starting: ReadonlySet<Waiter>;
   /** Whether an element may be being taken for a waiter, or put back. */
   readonly isPopping: boolean;
+  /** Whether the node is stopping, and takes no further element for a blocking command. */
+  readonly isFinishing: boolean;
+  /** A blocking command has found an element, which its client may need further commands to record. */
+  noteHandOut(): void;
   /** Parks the command and tries its rows. Returns undefined if these arguments do not wait, or are invalid. */
   start(client: Client, command: AnyCommand, args: Args): Promise<Reply> | undefined;
   /** Returns a promise if the command has to wait for a blocking read that arrived before it. */

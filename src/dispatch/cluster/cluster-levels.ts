@@ -129,6 +129,13 @@ export class ClusterLevels implements RowPolicies {
     return this.isAlwaysQuorum(client) && this.storesAsWritten;
   }
 
+  /** Whether the key's only replica meets the client's level by itself, and stores one value for the key. */
+  isPlainAtSoleReplica(client: Client, row: RowName, isRead: boolean): boolean {
+    const level = this.levelOf(client, row, isRead);
+    // A session may have seen versions that this node's clock and copy have yet to reach.
+    return level.name !== 'session' && replicasAskedFor(level) <= 1 && !this.keepsSiblings(row);
+  }
+
   /** Whether no policy changes what a write stores. */
   get storesAsWritten(): boolean {
     return this.policies.every(({ ttlMs, conflict }) => ttlMs === undefined && conflict !== 'siblings');

@@ -3,7 +3,7 @@
 import type { Args } from '../../commands/args.ts';
 import type { Reply, ErrorReply } from '../../commands/reply.ts';
 import type { CommandTable } from '../../commands/table.ts';
-import type { View } from '../../keyspace/rows/view.ts';
+import type { Miss } from '../../keyspace/rows/miss.ts';
 import { hook } from '../../util/hooks.ts';
 import type { AnyCommand, Client, ClientContext, QueuedCommand, QueuedRun } from '../client.ts';
 import type { PendingReply } from '../pending-reply.ts';
@@ -30,14 +30,17 @@ export interface Arrival {
   readonly startUs: number;
 }
 
-/** Lets the only replica of a key run its commands on the local store. */
+/** Runs a command on the local store if this node is the only replica of its keys. */
 export interface SolePath {
-  /** Whether the handler may run on the local store. */
+  /** What must be durable before the reply of the last run is sent. */
+  readonly sequence: number;
+  /** Whether the keys that the command declares allow that now. */
   admits(client: Client, command: AnyCommand, args: Args): boolean;
-  /** Whether the reply and the changes of the handler that has just run in `view` are those of the usual route. */
-  mayCommit(view: View): boolean;
-  /** Records the command for the slot's promises, for the client's session token, and for WAIT. */
-  committed(client: Client, view: View, hasWritten: boolean): void;
+  /**
+   * Runs and commits the command that was just admitted. Unless the result is true, it has had no effect. That includes a
+   * blocking command that finds nothing, if it `mayWait`. The reply is valid until the next run.
+   */
+  run(run: Run, client: Client, command: AnyCommand, args: Args, wallMs: number, mayWait: boolean): boolean | Miss;
 }
 
 export interface Router {

@@ -2,10 +2,10 @@
 
 import type { Args } from '../../commands/args.ts';
 import { CommandError } from '../../commands/errors.ts';
-import type { Reply } from '../../commands/reply.ts';
+import { type Reply, SimpleString } from '../../commands/reply.ts';
 import { inOneGo } from '../../commands/sliced.ts';
 import { LongChange } from '../../keyspace/cells/long-change.ts';
-import type { LongCall } from '../../keyspace/cells/long-host.ts';
+import { LeavesPath, type LongCall } from '../../keyspace/cells/long-host.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
 import { headText } from '../../keyspace/rows/seen-rows.ts';
@@ -94,9 +94,17 @@ export function countLookups(run: Run, { uses }: View, { access, tellsMisses, ma
   run.misses += uses.misses;
 }
 
+/** Whether a reply may refer to the bytes of rows. That of a script is made of Lua's strings. */
+export function mayShowRows({ runs }: AnyCommand, reply: Reply | Promise<Reply>): boolean {
+  if (typeof reply === 'number' || reply instanceof SimpleString) return false;
+  return runs === undefined || runs === 'queue';
+}
+
 /** Like `callHandler`, but leaves a long command to the view's `LongHost`. */
 function callOnRows(view: View, command: AnyCommand, args: Args, context: ClientContext): Reply | Promise<Reply> {
   const { long } = view;
+  // One member of a cluster has only a part of each database, and of its indexes.
+  if (view.guard !== undefined && command.keys === undefined && command.access !== 'none') throw new LeavesPath();
   view.maySpanTicks = command.spansTicks === true && long !== undefined && !view.hasLinkedRow;
   if (command.isLong !== undefined && long?.takeRead !== undefined && command.isLong(view, args))
     long.takeRead(view, (command.runSliced as NonNullable<AnyCommand['runSliced']>)(view, args, context));

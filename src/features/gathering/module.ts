@@ -15,7 +15,7 @@ import { movesModule } from '../../wiring/moves/module.ts';
 import { replicaModule } from '../../wiring/replica.ts';
 import { topologyModule } from '../../wiring/topology/module.ts';
 import { FOOTPRINTS, Gatherer } from './gatherer.ts';
-import { HEAVY_SLOTS, heavySlots } from './heavy-slots.ts';
+import { HEAVY_SLOTS, HeavySlots } from './heavy-slots.ts';
 import { gatherLimits } from './limits.ts';
 import type { UntaggedPrefix } from './untagged-prefixes.ts';
 
@@ -36,8 +36,12 @@ export const gatheringModule = defineClusterModule({
     const { hooks, jobs, peers, server } = kernel;
     const isAtRest = (): boolean => moves.rebalancer.isBalanced && server.restore?.isOn !== true;
     const gatherer = new Gatherer({ kernel, register, isAtRest, measure: moves.measure });
-    peers.serve(HEAVY_SLOTS, (slots) => heavySlots(copies.deltas, slots));
-    hooks.provide(USED_TOGETHER, gatherer);
+    const heavy = new HeavySlots(copies.deltas, kernel.env.clock);
+    peers.serve(HEAVY_SLOTS, (slots) => heavy.among(slots));
+    hooks.provide(USED_TOGETHER, {
+      note: (rows) => gatherer.note(rows),
+      noteCollection: (slot, extent) => heavy.noteCollection(slot, extent),
+    });
     jobs.every({ name: 'gathering', intervalMs: () => gatherLimits.windowMs, isDetached: true }, () =>
       gatherer.endWindow(),
     );

@@ -9,6 +9,7 @@
 import { latin1, compareRanges } from '../../util/bytes.ts';
 import { Found, lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory } from '../cells/cell-memory.ts';
+import { LeavesPath } from '../cells/long-host.ts';
 import type { PieceLoader } from '../cells/piece-loader.ts';
 import type { PieceSizes } from '../cells/string-pieces.ts';
 import type { RowPrefetch, Ranges } from './row-prefetch.ts';
@@ -19,7 +20,7 @@ import type { CountedRows } from './row-counts.ts';
 import { Miss } from './miss.ts';
 import type { PausedView } from './paused-view.ts';
 import { databaseOfHead, headKey, slotOfHead, keyText } from './row-key.ts';
-import type { Row } from './row.ts';
+import type { Row, RowMark } from './row.ts';
 import { type RowScan, type ScannedKeyspace, type ScanOptions, StoredRows } from './row-scan.ts';
 import { type RowSource, WholeDatabase } from './row-source.ts';
 import type { Version } from '../versions/version.ts';
@@ -36,6 +37,13 @@ import { RowUses } from './row-uses.ts';
 export interface RowHolder {
   whenReleased(): Promise<void>;
   release(): void;
+}
+
+/** Says which rows of the store a view may use in a cluster. Both methods throw `LeavesPath` for any other. */
+export interface RowGuard {
+  /** Only the row's key is set. */
+  beforeLookup(row: Row): void;
+  afterLookup(row: Row): void;
 }
 
 /** The part of the keyspace that a view uses. */
@@ -55,6 +63,8 @@ interface ViewedKeyspace extends ScannedKeyspace {
   readonly cells: CellMemory;
   physicalDatabase(logical: number): number;
   logicalDatabase(physical: number): number;
+  /** The flush marker of a database in a slot, which only a cluster writes. */
+  slotMarkOf(physical: number, slot: number): Version | undefined;
   /** The physical database of each logical one. */
   copyDatabases(): Uint8Array;
   /** Throws `EngineError` if the clock cannot issue a stamp. */
@@ -101,6 +111,8 @@ export class DatabaseView {
   /** Tells one run of a request from the next, also across views. */
   runs = 0;
   readonly uses = new RowUses();
+  /** Set if the view reads the store of a cluster's member. It can then use no whole database. */
+  guard: RowGuard | undefined = undefined;
 
   /** Set during `rowWithoutValue`. */
   private skipsValue = false;
@@ -143,6 +155,18 @@ export class DatabaseView {
     return this.source !== undefined;
   }
 
+  /** Whether the rows belong to a cluster. */
+  get isShared(): boolean {
+    return this.source !== undefined || this.guard !== undefined;
+  }
+
+  /** Returns what WATCH remembers of a row. As in the state of a replica, a flushed row has the version of its marker. */
+  markOf(row: Row): RowMark {
+    if (this.guard === undefined || !(row.flushed || row.before.stamp === 0)) return row.mark;
+    const marker = this.keyspace.slotMarkOf(databaseOfHead(row.head), slotOfHead(row.head));
+    return marker === undefined ? row.mark : { live: false, ...marker };
+  }
+
   /** The row of `key`, live or not, in the client's database or in `database`. Throws `Miss`. */
   row(key: Uint8Array, database = this.database): Row {
     return this.rowIn(key, 0, key.length, database);
@@ -179,9 +203,11 @@ export class DatabaseView {
 
   /** Reads a row that the view has not seen yet. Only `SeenRows` calls it. Throws `Miss`. */
   fill(row: Row): void {
+    this.guard?.beforeLookup(row);
     this.lookUp(row);
     if (row.link === undefined && this.keyspace.linkedKeys.covers(row.head, row.headLength)) this.link(row, false);
     this.keyspace.paused?.checkRow(row, this);
+    this.guard?.afterLookup(row);
   }
 
   /** Called after a commit, with the last head written and the sequence number. Keeps the row for the next command. */
@@ -204,6 +230,8 @@ export class DatabaseView {
     }
     this.saw(kept.sequence);
     this.seen.add(row);
+    this.guard?.beforeLookup(row);
+    this.guard?.afterLookup(row);
     return row;
   }
 
@@ -240,7 +268,12 @@ export class DatabaseView {
   }
 
   private changeAll(): void {
+    this.seeAll();
     this.keyspace.paused?.stop();
+  }
+
+  private seeAll(): void {
+    if (this.guard !== undefined) throw new LeavesPath();
     this.hasSeenAll = true;
   }
 
@@ -250,7 +283,7 @@ export class DatabaseView {
   }
 
   private get counts(): CountedRows {
-    this.hasSeenAll = true;
+    this.seeAll();
     const { counts } = this.source ?? this.keyspace;
     if (counts === undefined) throw new WholeDatabase();
     return counts;
@@ -285,7 +318,7 @@ export class DatabaseView {
   /** Starts a scan over the live rows of the client's database. The caller must close it. Throws `WholeDatabase`. */
   scan(options: ScanOptions = {}): RowScan {
     const { source } = this;
-    this.hasSeenAll = true;
+    this.seeAll();
     if (source === undefined) return new StoredRows(this, this.store, options);
     if (source.scan === undefined) throw new WholeDatabase();
     return source.scan(options);
@@ -297,7 +330,7 @@ export class DatabaseView {
     const database = this.physicalDatabase(this.database);
     if (this.flushes.has(database) || !keyspace.order.isBuilt(range)) return undefined;
     const query = { range, reverse, needsTypes, database, expiryMs };
-    this.hasSeenAll = true;
+    this.seeAll();
     if (source !== undefined) return source.keysInOrder?.(query);
     this.saw(this.store.lastSequence);
     return withStagedRows(keyspace.order.pages(query), this.seenInOrder(range, reverse), reverse);

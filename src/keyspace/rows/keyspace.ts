@@ -10,7 +10,7 @@ import type { Batch, Store } from '../../engine/store.ts';
 import { CellGarbage } from '../cells/cell-garbage.ts';
 import { CellMemory } from '../cells/cell-memory.ts';
 import { CellsAhead } from '../cells/cells-ahead.ts';
-import { estimateSize, withEstimate } from '../cells/collection-size.ts';
+import { estimateSize, exactSize, withEstimate, withExactSize } from '../cells/collection-size.ts';
 import { CellElements } from '../cells/element-cells.ts';
 import { collectionHeadLength, packCollection, writeCollectionHead } from '../cells/element-pack.ts';
 import type { Elements } from '../cells/elements.ts';
@@ -152,6 +152,10 @@ export class Keyspace {
     return this.state.flushMarks[physical] as number;
   }
 
+  slotMarkOf(physical: number, slot: number): Version | undefined {
+    return this.state.slotMarks.of(slot, physical);
+  }
+
   /** Whether a record of this version is under a flush marker. */
   isFlushed(physical: number, slot: number, stamp: number, actor: number): boolean {
     return this.state.isFlushed(physical, slot, stamp, actor);
@@ -201,8 +205,8 @@ export class Keyspace {
   /**
    * Atomically writes what the view has staged. Returns the sequence number to wait for, or 0 if nothing was staged.
    * The in-memory state is updated after the write, because `write` may first freeze the memtable, and the counts at
-   * the end of the frozen memtable must not include this batch. For a linked row it throws like `sealLinked`, before
-   * it has written anything.
+   * the end of the frozen memtable must not include this batch. For a linked row it throws like `sealLinked`, and for
+   * a shared one like `exactSize`, before it has written anything.
    *
    * `leadsToFreeing` lets a small write use the reserve of a full disk, as the removal of keys does.
    */
@@ -225,7 +229,7 @@ export class Keyspace {
       if (!row.dirty) continue;
       if (row.live) frees = false;
       if (stamp === 0) stamp = this.hlc.next(view.nowMs);
-      this.putRow(row, stamp, view.showsBytes);
+      this.putRow(row, stamp, view);
     }
     if (batch.count === 0) return 0;
     const sequence = writer.write(frees || leadsToFreeing);
@@ -314,7 +318,7 @@ export class Keyspace {
     return view.flushes.has(database) || view.physicalDatabase(INDEXED_DATABASE) !== database;
   }
 
-  private putRow(row: Row, stamp: number, showsBytes: boolean): void {
+  private putRow(row: Row, stamp: number, { showsBytes, isShared }: View): void {
     const { writer, actor } = this;
     const { before, elements, value } = row;
     if (isNeverStored(row)) return;
@@ -323,7 +327,7 @@ export class Keyspace {
     after.actor = actor;
     describe(after, row);
     if (after.type !== rowType.DELETED) {
-      if (elements !== undefined && row.replaced) this.putElements(elements, stamp);
+      if (elements !== undefined && row.replaced) this.putElements(elements, stamp, isShared);
       else if (value !== undefined) writer.putString(value);
       else writer.keepValue();
       if (row.isWrittenAhead) writer.adoptCells();
@@ -334,7 +338,7 @@ export class Keyspace {
   }
 
   /** Adds the changed elements, or all of them when the collection moves out of its head. */
-  private putElements(elements: Elements, stamp: number): void {
+  private putElements(elements: Elements, stamp: number, isShared: boolean): void {
     const { writer, inline } = this;
     const { base, count, meta } = elements;
     if (base instanceof CellElements) writer.putCells(base.generation, elements);
@@ -347,6 +351,11 @@ export class Keyspace {
         }
       }
       writer.putCells(stamp, { staged: elements.whole() });
+    }
+    const exact = isShared ? exactSize(elements, writer.before) : undefined;
+    if (exact !== undefined) {
+      writer.putInHead(withExactSize(packCollection(count, meta, []), exact));
+      return;
     }
     const needsSize = this.state.counts.sizes !== undefined && writer.after.type !== rowType.PIECED_STRING;
     const size = needsSize ? estimateSize(elements, writer.before) : undefined;

@@ -206,7 +206,7 @@ export function deltaState(
   const resumed = elements.earlier instanceof LastDelta ? elements.earlier : undefined;
   const known = resumed?.sizes ?? readDelta(value, end).staged.map(({ sizeBefore }) => sizeBefore);
   const sizes = staged.map((change, i) => (change.stored ? (known[i] ?? sizeIn(base, change)) : 0));
-  const dropped = elements.dropped.map((range, i) => withBytes(base, range, elements.dropped.slice(0, i)));
+  const dropped = droppedWithBytes(elements);
   const size = sizeAfter(elements, sizes, dropped, cells.sizeBefore);
   const head = packCollection(elements.count, elements.meta, []);
   if (head.length + size <= MIN_CELLS_BYTES) {
@@ -273,6 +273,16 @@ function writeBlock(state: Uint8Array, at: number, bytes: Uint8Array): number {
 function sizeIn(base: ElementBase, { tag, key }: StagedElement): number {
   const value = base.find(tag, key);
   return value === undefined ? 0 : elementLength(key, value);
+}
+
+/** Returns the packed size of the elements after their staged changes, given that of their base. Throws `Miss`. */
+export function sizeAfterChanges(elements: Elements, sizeBefore: number): number {
+  const sizes = elements.staged.map((change) => (change.stored ? sizeIn(elements.base, change) : 0));
+  return sizeAfter(elements, sizes, droppedWithBytes(elements), sizeBefore);
+}
+
+function droppedWithBytes({ base, dropped }: Elements): DeltaRange[] {
+  return dropped.map((range, i) => withBytes(base, range, dropped.slice(0, i)));
 }
 
 function withBytes(base: ElementBase, range: DroppedRange, before: readonly DroppedRange[]): DeltaRange {

@@ -1,5 +1,7 @@
 /** What the policies of key prefixes (KV.POLICY) do to the rows that commands write. */
 
+import { recurringText } from '../../util/recurring-text.ts';
+import type { Row } from '../rows/row.ts';
 import type { RowName } from '../rows/row-name.ts';
 import type { Version } from '../versions/version.ts';
 
@@ -20,3 +22,10 @@ export const NO_ROW_POLICIES: RowPolicies = {
   keepsSiblings: () => false,
   dotOf: () => undefined,
 };
+
+/** Gives a key that was created or overwritten without a deadline that of its policy. */
+export function applyPolicyTtl(policies: RowPolicies, row: Row, nowMs: number): void {
+  if (!policies.shapesWrites || !row.live || !row.isNew || row.expiresAtMs !== 0) return;
+  const ttlMs = row.link?.isSealed === true ? 0 : policies.ttlMsOf(recurringText(row.head, 0, row.headLength));
+  if (ttlMs > 0) row.expiresAtMs = nowMs + ttlMs;
+}

@@ -240,6 +240,11 @@ export class RowInterest implements RowListener, WriteInterest {
     this.changed(row, typeOf(state));
   }
 
+  /** Like `noteChange`, for a write that has no state, if a blocked client may care about it. */
+  noteTypes(row: RowName, before: RowType, after: RowType): void {
+    if (this.isWanted(row) && isWaking(before, after)) this.changed(row, after);
+  }
+
   private note(listener: Listener, row: RowName, durationMs: number): void {
     const { wanted } = this;
     const nowMs = this.deps.nowMs();
@@ -306,7 +311,11 @@ function typeOf(state: Uint8Array | undefined): RowType {
  * of a stream or time series are told that their key is gone.
  */
 export function mayWake(before: Uint8Array | undefined, after: Uint8Array | undefined): boolean {
-  return typeOf(after) !== rowType.DELETED || traitsOf(typeOf(before)).isLog === true;
+  return typeOf(after) !== rowType.DELETED || isWaking(typeOf(before), rowType.DELETED);
+}
+
+function isWaking(before: RowType, after: RowType): boolean {
+  return after !== rowType.DELETED || traitsOf(before).isLog === true;
 }
 
 /** Wraps a write of one row. If the write changes the row, the nodes whose blocked clients wait for it are notified. */

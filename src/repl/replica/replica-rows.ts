@@ -26,6 +26,7 @@ import { type Bytes, copyShared, latin1, writeLatin1 } from '../../util/bytes.ts
 import { EngineError } from '../../engine/engine-error.ts';
 import { Found, lookup, type Lookup, type Store } from '../../engine/store.ts';
 import type { CellMemory, Changes } from '../../keyspace/cells/cell-memory.ts';
+import { EXACT_SIZE_BYTES, withExactSize } from '../../keyspace/cells/collection-size.ts';
 import { CellElements } from '../../keyspace/cells/element-cells.ts';
 import { PackedElements, readCollectionHead } from '../../keyspace/cells/element-pack.ts';
 import { Elements } from '../../keyspace/cells/elements.ts';
@@ -48,7 +49,7 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 import { isIndexable, RowWriter } from '../../keyspace/rows/row-writer.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { readDelta, wholeLength } from '../../keyspace/state/row-delta.ts';
-import { elementKey, keyOfHead, readStamp, SYSTEM_DATABASE, writeStamp } from '../../keyspace/rows/row-key.ts';
+import { elementKey, keyOfHead, readStamp, SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { CatchUp } from './delta-log.ts';
 import { deletedRowState, NEVER_WRITTEN, newRowState, type RowState } from '../../keyspace/state/row-state.ts';
 import { packWhole } from '../../keyspace/state/row-whole.ts';
@@ -73,9 +74,6 @@ const MAX_SIZES = 1_024;
 
 /** The element range under which `RangeSizes` caches the total size of a collection's elements. */
 const EVERYTHING = { tag: 0, lower: NOTHING, upper: NOTHING } as const;
-
-/** The size in bytes of the field in a large collection's head that holds the packed size of its elements. */
-const SIZE_BYTES = 8;
 
 /**
  * How to rebuild the version that a delta applies to (its base), if the local row has a different version. Either
@@ -313,7 +311,7 @@ export class ReplicaRows {
     if (!this.exists || (before.flags & headFlag.CELLS) === 0) return this.readState();
     const value = (before.bytes as Uint8Array).subarray(before.valueStart, before.valueEnd);
     const { end } = readCollectionHead(value);
-    const size = value.length - end === SIZE_BYTES ? readStamp(value, end) : this.measured();
+    const size = value.length - end === EXACT_SIZE_BYTES ? readStamp(value, end) : this.measured();
     if (size === undefined) return false;
     const { type, expiresAtMs, lock, generation } = before;
     const modified = { stamp: before.modifiedStamp, actor: before.modifiedActor };
@@ -326,7 +324,7 @@ export class ReplicaRows {
 
   /**
    * Measures the size that a large collection's elements would have if packed into one value. The head normally stores
-   * that size, but not if the collection was written in standalone mode, or created by its only replica. Returns
+   * that size, but not if the collection was written in standalone mode, or created by a chained batch. Returns
    * undefined if the caller must `fetch` first.
    */
   private measured(): number | undefined {
@@ -525,7 +523,7 @@ export class ReplicaRows {
       if (value.length <= MAX_INLINE_BYTES) writer.putInHead(value);
       else {
         writer.putCells(this.newGeneration(), { staged: [...new PackedElements(value, end).all()] });
-        writer.putInHead(headOfCells(value.subarray(0, end), value.length - end));
+        writer.putInHead(withExactSize(value.subarray(0, end), value.length - end));
       }
       return undefined;
     }
@@ -546,7 +544,7 @@ export class ReplicaRows {
       const staged = new Elements(new Row(0), base, count, meta, delta).merged();
       writer.putCells(this.newGeneration(), { staged });
     }
-    writer.putInHead(headOfCells(value.subarray(0, end), cells.size));
+    writer.putInHead(withExactSize(value.subarray(0, end), cells.size));
     return applied;
   }
 
@@ -570,12 +568,4 @@ export class ReplicaRows {
     if (length > this.key.length) this.key = new Uint8Array(2 * length);
     this.keyLength = writeLatin1(this.key, 0, row);
   }
-}
-
-/** Encodes the head value of a collection in cells: its header, followed by the packed size of its elements. */
-function headOfCells(front: Uint8Array, size: number): Uint8Array {
-  const bytes = new Uint8Array(front.length + SIZE_BYTES);
-  bytes.set(front);
-  writeStamp(bytes, front.length, size);
-  return bytes;
 }

@@ -575,8 +575,9 @@ export class Replica {
    * Records a write that this node has committed as the slot's only replica. Flush markers, leases and slot moves rely on
    * the promises of a slot to bound the versions of its rows.
    */
-  noteOwnWrite(slot: number, version: Version): void {
-    this.promises.noteVersion(slot, version);
+  noteOwnWrite(row: RowName, version: Version): void {
+    this.promises.noteVersion(slotOfRow(row), version);
+    this.history.wrote(row);
   }
 
   refusesAll(slot: number, ballot: Version): boolean {

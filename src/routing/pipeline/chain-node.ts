@@ -17,6 +17,8 @@ import { EMPTY, pooledCopy } from '../../util/bytes.ts';
 import type { Client, ClientContext } from '../../dispatch/client.ts';
 import { standInFor } from '../../dispatch/no-connection.ts';
 import type { Server } from '../../dispatch/server-state.ts';
+import type { ClusterLevels } from '../../dispatch/cluster/cluster-levels.ts';
+import { isPlainKey } from '../plain-keys.ts';
 import { isPlainCommand } from '../sole-replica.ts';
 import {
   type ChainItem,
@@ -31,7 +33,8 @@ import {
 } from './chain-message.ts';
 import { ChainPart, type ChainPartDeps } from './chain-part.ts';
 
-export interface ChainNodeDeps extends Pick<ChainPartDeps, 'sole' | 'replica' | 'interest'> {
+export interface ChainNodeDeps extends Pick<ChainPartDeps, 'sole' | 'replica'> {
+  readonly levels: Pick<ClusterLevels, 'storesAsWritten'>;
   readonly server: Server;
   readonly table: CommandTable<ClientContext>;
   readonly proposer: BatchProposer;
@@ -60,7 +63,8 @@ export class ChainNode {
 
   /** Whether this node's settings allow chains. */
   get isOn(): boolean {
-    return this.deps.sole.isOn && !this.deps.proposer.isClosed;
+    const { sole, proposer, server, levels } = this.deps;
+    return sole.isOn && !proposer.isClosed && isPlainKey(server, levels.storesAsWritten);
   }
 
   /** Answers CHAIN. Throws `DamagedError`. */

@@ -16,7 +16,7 @@ import { ownBytes, type Reply } from '../../commands/reply.ts';
 import { failedRun, Run } from '../../dispatch/effects/run.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
-import { MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
+import { headFlag, MAX_INLINE_BYTES } from '../../keyspace/rows/head.ts';
 import { NEVER_LONG } from '../../keyspace/cells/long-host.ts';
 import { Miss } from '../../keyspace/rows/miss.ts';
 import type { Row } from '../../keyspace/rows/row.ts';
@@ -24,7 +24,6 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { isPast } from '../../keyspace/state/given-rows.ts';
 import { isDelta, isLockedState } from '../../keyspace/state/row-state.ts';
-import type { RowInterest } from '../../repl/feeds/row-interest.ts';
 import type { ClaimSet } from '../../repl/replica/claim-table.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
 import { budget } from '../../util/budget.ts';
@@ -34,7 +33,7 @@ import { errorReplyOf } from '../../dispatch/error-reply.ts';
 import { asFault } from '../../dispatch/handler-faults.ts';
 import type { Server } from '../../dispatch/server-state.ts';
 import type { RowCommand } from '../row-handler.ts';
-import { isPlainRow, type SoleReplica } from '../sole-replica.ts';
+import { isPlainRow, modifiedBefore, type SoleReplica } from '../sole-replica.ts';
 import { MAX_WORK_US } from './batch-plan.ts';
 import { ChainItem } from './chain-message.ts';
 
@@ -53,7 +52,6 @@ export interface ChainPartDeps {
   readonly proposer: { readonly isClosed: boolean };
   readonly sole: SoleReplica;
   readonly replica: Replica;
-  readonly interest: Pick<RowInterest, 'isWanted' | 'noteChange'>;
   /** One view for a single command, and one in which prepared writes build on each other. All parts share them. */
   readonly view: View;
   readonly draft: View;
@@ -146,11 +144,14 @@ export class ChainPart {
     const { rowCount } = view;
     // The count of rows would not show that the command has changed another row of the draft.
     if (rowCount > 1 && call.command.followsReferences === true) return false;
-    if (!isPlainRow(row) || row.isInPieces || call.command.isLong?.(view, call.args) === true) return false;
+    if (!isPlainRow(row) || row.expired || row.isInPieces) return false;
+    if (call.command.isLong?.(view, call.args) === true) return false;
     const run = this.run(view, call);
     if (view.rowCount !== rowCount || row.isInPieces || !this.fits(run.reply)) return false;
     // After a lost answer, only a new modification version shows that a write may have been made.
     if (row.dirty && !(row.isSeen && deps.sole.mayWrite(row, item.row))) return false;
+    // The commit of a chain does not keep the size in the head of a large collection up to date.
+    if (row.dirty && (row.before.flags & headFlag.CELLS) !== 0) return false;
     if (isFinal) this.conclude(item, row, run);
     return true;
   }
@@ -231,15 +232,14 @@ export class ChainPart {
 
   /** Stores what the handler has staged, and keeps its result. */
   private conclude(item: ChainItem, row: Row, run: Run): void {
-    const { server, view, sole, replica, interest } = this.deps;
+    const { server, view, sole } = this.deps;
     const { reply } = run;
     run.reply = reply instanceof Uint8Array ? pooledCopy(reply) : ownBytes(reply);
     run.workUs = item.run.workUs;
     item.run = run;
     const written = item.writes ? server.keyspace.commit(view) : 0;
-    item.modified = sole.noteCommit(row, written > 0);
+    item.modified = written > 0 ? sole.noteWrite(row, item.row) : modifiedBefore(row);
     this.sequence = Math.max(this.sequence, view.sequenceSeen, written);
-    if (written > 0 && interest.isWanted(item.row)) interest.noteChange(item.row, replica.held(item.row)?.value);
   }
 }
 

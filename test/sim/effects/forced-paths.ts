@@ -88,6 +88,12 @@ function batches(stage: Stage): Venue {
   return anywhere(stage);
 }
 
+/** Chooses keys whose only replica is the node of the clients. */
+function atHome(stage: Stage): Venue {
+  const tags = Array.from({ length: 100 }, (_, i) => `t${i}`).filter((tag) => stage.replicasOf(tag)[0] === 0);
+  return { ...anywhere(stage), tags: tags.slice(0, TAGS.length) };
+}
+
 /** Opens a lease on a replica set, and puts the clients at the node that has this role in it. */
 async function leased(stage: Stage, role: 'holder' | 'replica' | 'no replica'): Promise<Venue> {
   // A lease is not reviewed before this age.
@@ -132,6 +138,7 @@ export const FORCED_PATHS: Readonly<Record<string, ForcedPath>> = {
   },
   batch: { ...UNLEASED, counter: 'batchedCommands', force: batches },
   chain: { ...UNLEASED, replicas: 1, takesEvents: false, counter: 'chainedBatches', force: batches },
+  'sole-replica': { nodes: 2, replicas: 1, flags: [], takesEvents: true, counter: 'soleReplicaWrites', force: atHome },
   'two-phase-commit': { ...UNLEASED, counter: 'transactions', force: (stage) => transactions(stage, false) },
   'in-parts': {
     ...UNLEASED,
