@@ -377,7 +377,7 @@ export class ClientCommand
       isExec: false,
       isCompact: this.needs !== undefined,
       leftMs: this.deadlineMs - deps.coordinator.nowMs(),
-      learner: deps.forwarder.learnerFor(slotOfRow(this.row)),
+      learner: deps.forwarder.learnerFor(slotOfRow(this.row), this.recovery === 'row' ? target : undefined),
       row: this.row,
       marks: [],
       commands: [this],

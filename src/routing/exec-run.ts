@@ -71,7 +71,7 @@ export class ExecRun implements RowTask, ForwardTask {
       isExec: true,
       isCompact: this.needs !== undefined,
       leftMs: this.deadlineMs - deps.coordinator.nowMs(),
-      learner: deps.forwarder.learnerFor(slotOfRow(row)),
+      learner: deps.forwarder.learnerFor(slotOfRow(row), this.recovery === 'row' ? forwardTo : undefined),
       row,
       marks,
       commands: queue.calls,

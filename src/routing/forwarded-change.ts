@@ -43,7 +43,7 @@ const NO_RECEIPTS: readonly RunReceipt[] = [];
 export interface ServedDeps {
   readonly handler: RowHandler;
   readonly publisher: Pick<Publisher, 'announce'>;
-  readonly forwarder: Pick<Forwarder, 'outcomes'>;
+  readonly forwarder: Pick<Forwarder, 'outcomes' | 'passed'>;
   readonly transactions: Pick<ClusterTransactions, 'whenUnlocked'>;
   /** The client object that handlers are given, because the real client is connected to another node. */
   readonly standIn: Client;
@@ -111,6 +111,7 @@ export class ForwardedChange implements DirectTask {
     this.tracked = tracked;
     this.asked = new LearnerReply(deps.notChosen);
     this.asked.answer = answer;
+    this.asked.toLearner = deps.forwarder.passed?.senderFor(tracked, request.learner, request.row);
   }
 
   get learners(): readonly MemberId[] {

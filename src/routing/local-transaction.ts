@@ -82,6 +82,10 @@ export class LocalTransaction {
     return this.byKey?.maxRows ?? MAX_ROWS;
   }
 
+  get lockedRows(): Iterable<RowName> {
+    return this.versions.keys();
+  }
+
   /** Returns the last runs of the commands, and the written keys with their versions. */
   async reply(): Promise<TransactionReply> {
     const { ran, changed } = this.last;

@@ -49,6 +49,7 @@ import { keyIndexes } from '../commands/table.ts';
 import type { Write } from './route.ts';
 import {
   callsFunctions,
+  declaresNoKey,
   mustRunHere,
   NO_MARKS,
   TransactionRunner,
@@ -237,9 +238,13 @@ export class SeveralRows {
     return { kind: 'command', ...this.sent.whole(call), row, level: beyond(row) ?? QUORUM, isFastPathDeclined: false };
   }
 
-  rowsOf({ command, args, database }: RowCommand): MarkedRows {
+  rowsOf(call: RowCommand): MarkedRows {
+    const { command, args, database } = call;
     const rows = new Map<RowName, readonly RowMark[]>();
     for (const i of keyIndexes(command, args)) rows.set(this.runs.rowAt(database, args, i), NO_MARKS);
+    const likely = rows.size === 0 && isScript(command) ? this.roaming.whereaboutsOf(call) : undefined;
+    if (likely !== undefined)
+      rows.set(typeof likely === 'number' ? this.runs.rowAt(database, args, likely) : likely, NO_MARKS);
     return rows;
   }
 
@@ -255,7 +260,7 @@ export class SeveralRows {
   /** Whether the command declares one key and is not known to use others, so that it may need no transaction. */
   private isOneKeyWrite(client: Client, call: RowCommand, rows: MarkedRows): boolean {
     if (rows.size !== 1 || call.command.meetsOtherRows === 'always' || mustRunHere(client, [call])) return false;
-    return !(isScript(call.command) && this.roaming.has(call));
+    return !(isScript(call.command) && (this.roaming.has(call) || declaresNoKey(call)));
   }
 
   /** Whether commands that are no plain reads are expected to store nothing. Above `quorum` they run as writes. */

@@ -50,7 +50,7 @@ import type { RoamingScripts } from '../dispatch/scripts/roaming-scripts.ts';
 import { ServedTransaction } from './served-transaction.ts';
 import type { SentScripts } from './sent-scripts.ts';
 import type { Server } from '../dispatch/server-state.ts';
-import { leaseFor, route, type TransactionWrite } from './route.ts';
+import { leaseFor, leaseOver, route, type TransactionWrite } from './route.ts';
 import { UNKNOWN_COMMAND } from '../repl/forwarding/forward.ts';
 import { keyIndexes } from '../commands/table.ts';
 import type { LeaseAddress } from '../repl/lease/round-work.ts';
@@ -209,7 +209,9 @@ export class TransactionRunner {
           // A script may have written keys that it has not declared.
           if (this.isDemand(request))
             runs.relay.together.provider?.note([...new Set([...write.rows, ...done.written.keys()])]);
-          return noted(request.client, done);
+          const ended = noted(request.client, done);
+          this.noteWhereabouts(request, ended.written);
+          return ended;
         }
       } else {
         // A pipeline relays its commands itself.
@@ -234,7 +236,7 @@ export class TransactionRunner {
 
   private runHere(write: TransactionWrite, request: Request, lacked?: Lacked): Promise<Transacted> {
     const { client, rows, calls, deadlineMs, isOptional = false } = request;
-    const isLeased = this.watchForLease(write, request);
+    const isLeased = this.watchForLease(write, request, false);
     return this.transactHere(client, rows, calls, deadlineMs, { lacked, isLeased, isOptional });
   }
 
@@ -242,9 +244,10 @@ export class TransactionRunner {
   private watchForLease(
     write: TransactionWrite,
     request: Omit<Request, 'client' | 'rows'>,
+    isForwarded: boolean,
   ): TransactionRun['isLeased'] {
     const { runs } = this;
-    if (this.isDemand(request)) runs.relay.leases?.starter.noteTransaction(write.rows);
+    if (this.isDemand(request)) runs.relay.leases?.starter.noteTransaction(write.rows, isForwarded);
     return () => leaseFor(write, runs.routeView) !== undefined && runs.coordinator.nowMs() < request.deadlineMs;
   }
 
@@ -369,7 +372,7 @@ export class TransactionRunner {
       // The client's node may have sent only a script's SHA1. That node has the source, so this node can fetch it.
       await this.server.scripts.exchange.bring(calls);
       const write = { ...transactionWrite(standIn, rows, calls), mayRelay: yields };
-      const isLeased = this.watchForLease(write, { calls, deadlineMs, isOptional, hasExec });
+      const isLeased = this.watchForLease(write, { calls, deadlineMs, isOptional, hasExec }, true);
       const done = await this.transactHere(standIn, rows, calls, deadlineMs, { told, isLeased, isOptional });
       if (done === LEASED) {
         if (tracked !== undefined)
@@ -419,7 +422,7 @@ export class TransactionRunner {
     switch (outcome) {
       case 'committed': {
         this.server.publisher.announce(local.last.ran, told?.isCompact);
-        await this.noteUndeclared(rows, local.last.changed.keys());
+        if (local.last.changed.size > 0) await this.noteUndeclared(rows, local.lockedRows, told !== undefined);
         const reply = await local.reply();
         return local.deadlineMs > deadlineMs ? { ...reply, hadMoreTime: true } : reply;
       }
@@ -436,13 +439,32 @@ export class TransactionRunner {
     }
   }
 
-  private async noteUndeclared(declared: MarkedRows, written: Iterable<RowName>): Promise<void> {
-    const undeclared: RowName[] = [];
-    await forEachInSlices(written, this.runs.rest, (row) => {
-      if (!declared.has(row)) undeclared.push(row);
-    });
-    if (undeclared.length > 0) this.runs.relay.leases?.starter.noteUndeclared([...declared.keys(), ...undeclared]);
+  /** A lease on the declared keys alone would decline a script that uses other slots, so it counts once more with those. */
+  private async noteUndeclared(declared: MarkedRows, used: Iterable<RowName>, isForwarded: boolean): Promise<void> {
+    const slots = new Set<number>();
+    const rows: RowName[] = [];
+    const add = (row: RowName): void => {
+      if (slots.size < slots.add(slotOfRow(row)).size) rows.push(row);
+    };
+    await forEachInSlices(declared.keys(), this.runs.rest, add);
+    const declaredSlots = slots.size;
+    await forEachInSlices(used, this.runs.rest, add);
+    if (slots.size > declaredSlots) this.runs.relay.leases?.starter.noteTransaction(rows, isForwarded);
   }
+
+  /** Remembers where a script that declares no key has written, so that its next call can go to the lease there. */
+  private noteWhereabouts({ calls }: Request, written: readonly RowName[]): void {
+    const [call, ...others] = calls;
+    const [first] = written;
+    if (call === undefined || others.length > 0 || first === undefined || !declaresNoKey(call)) return;
+    const isInOneSlot = written.every((row) => slotOfRow(row) === slotOfRow(first));
+    const isInOnePlace = isInOneSlot || leaseOver(written, this.runs.routeView) !== undefined;
+    this.roaming.noteWhereabouts(call, isInOnePlace ? first : undefined);
+  }
+}
+
+export function declaresNoKey({ command, args }: RowCommand): boolean {
+  return isScript(command) && keyIndexes(command, args).length === 0;
 }
 
 function noted({ cluster }: Client, done: Transacted): Ended {

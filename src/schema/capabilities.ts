@@ -118,6 +118,8 @@ const FIRST_RELEASE = {
   effects: 'next',
   /** Answers TIME, and accepts stamps by the cluster's time: cluster/time-rounds.ts. */
   'cluster-time': 'next',
+  /** Sends an early reply through another shard of the client's machine: repl/forwarding/passed-replies.ts. */
+  'passed-replies': 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

@@ -9,6 +9,7 @@ import type { KeepHint } from '../repl/coordinator/missed-writes.ts';
 import { OPEN_REQUESTS } from '../repl/forwarding/announced-commits.ts';
 import { Forwarder } from '../repl/forwarding/forward.ts';
 import { OUTCOME, ANNOUNCE, EDGES, Outcomes, PASS_STAMP } from '../repl/forwarding/outcomes.ts';
+import { EARLY_REPLY, PASSED_REPLY, PassedReplies } from '../repl/forwarding/passed-replies.ts';
 import { hook } from '../util/hooks.ts';
 import { feedsModule } from './feeds.ts';
 import { replicaModule, COORDINATOR } from './replica.ts';
@@ -28,7 +29,18 @@ export const MISSED_WRITES = hook<{ readonly keepHint: KeepHint; giveUp(target: 
 export const coordinatorModule = defineClusterModule({
   name: 'coordinator',
   needs: { replica: replicaModule, feeds: feedsModule },
-  methods: [OUTCOME, ANNOUNCE, OPEN_REQUESTS, PASS_STAMP, BEFORE_FLUSH, EDGES, TAKES_DIRECT, QUORUM_READ],
+  methods: [
+    OUTCOME,
+    ANNOUNCE,
+    OPEN_REQUESTS,
+    PASS_STAMP,
+    BEFORE_FLUSH,
+    EDGES,
+    TAKES_DIRECT,
+    QUORUM_READ,
+    EARLY_REPLY,
+    PASSED_REPLY,
+  ],
   create({ env, config, state, identity, hooks, peers, bus, keeper }, needs) {
     const { replica, copies } = needs.replica;
     const { hlc, actor } = identity;
@@ -55,7 +67,13 @@ export const coordinatorModule = defineClusterModule({
       hasStandIn: (slot) => forwarder.coordinatorOf(slot) !== keeper.self,
       interest: needs.feeds.interest,
     });
-    const forwarder = new Forwarder({ ...common, outcomes, mayCoordinate: (slot) => coordinator.mayCoordinate(slot) });
+    const passed = new PassedReplies({ timers: env.timers, view: keeper, peers, replica });
+    const forwarder = new Forwarder({
+      ...common,
+      outcomes,
+      passed,
+      mayCoordinate: (slot) => coordinator.mayCoordinate(slot),
+    });
     hooks.provide(COORDINATOR, coordinator);
     bus.onHealth((_name, isHealthy) => {
       // The peer may have coordinated rows of this node in the meantime.

@@ -19,7 +19,7 @@ export const leasesModule = defineClusterModule({
   name: 'leases',
   needs: { replica: replicaModule, coordinator: coordinatorModule, repair: repairModule, feeds: feedsModule },
   methods: [LEASE, LEASE_NEWS],
-  create({ env, config, hooks, peers, bus, keeper }, needs) {
+  create({ env, config, hooks, peers, bus, keeper, server }, needs) {
     const { replica, trees } = needs.replica;
     const { coordinator, forwarder } = needs.coordinator;
     const { entropy, know } = needs.repair;
@@ -40,6 +40,11 @@ export const leasesModule = defineClusterModule({
           ? config.get('cluster-journals') === 'all' && (home < FIRST_HOMES || !config.get('preserve-downgrade'))
           : config.get('cluster-journals') !== 'no',
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
+      runsAlone(slot) {
+        const { current } = keeper.replicas(slot);
+        const isSole = current.length === 1 && current[0] === keeper.self;
+        return isSole && !server.following.isOn && !server.keyspace.linkedKeys.isOn;
+      },
       differences: (member, slots, timeoutMs) => fewDifferences({ env, view: keeper, peers }, member, slots, timeoutMs),
       suspect: (member, slots) => entropy.suspect(member, slots),
       interest,

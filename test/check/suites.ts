@@ -31,6 +31,7 @@ function program({ about, path, lane, runs, needs = [] }: ProgramSuite): Suite {
 
 /** combined.test.ts has seeds 1 to 10. There are few runs, because each process spends many seconds on optimising the code. */
 const COMBINED_RUNS = Array.from({ length: 7 }, (_, i) => `--slots 64 --keep --seed ${11 + 70 * i} --seeds 70`);
+const RUN_WITH_SHARDS = '--slots 64 --keep --shards --seeds 30';
 
 function onThreeNodes(file: string, variable: string): Step {
   return { ...testStep(file, { [variable]: '3' }), name: `${file} on three nodes` };
@@ -88,7 +89,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'simulated runs in which features and faults meet',
     path: 'test/sim/main --combined',
     lane: 'simulated',
-    runs: COMBINED_RUNS,
+    runs: [...COMBINED_RUNS, RUN_WITH_SHARDS],
   }),
   'one-failure': program({
     about: 'simulated runs in which one node fails, and the clients of the others must not notice',

@@ -72,7 +72,7 @@ void test('replies of a change that waits for its replicas are in memory of thei
     release: () => undefined,
     postponement: () => assert.fail('no request is tracked'),
     publisher: server.publisher,
-    forwarder: { outcomes: undefined },
+    forwarder: { outcomes: undefined, passed: undefined },
     notChosen: new NotChosen(0),
   };
   const begin = (exec: boolean, ...calls: [ReturnType<typeof call>, ...ReturnType<typeof call>[]]): ForwardedChange => {

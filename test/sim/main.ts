@@ -19,6 +19,7 @@ const HELP = `npm run suite -- sim [options]
   --combined       whole nodes; each seed combines features and faults, on 3 or 5 nodes or in linked centres
   --one-failure    with --combined: one node at a time fails, and the clients of the others must not notice
   --clocks         with --combined: every seed has wrong clocks
+  --shards         with --combined: three machines of two shards
   --fault F        with --one-failure: only this fault; none runs the load alone
   --transactions   transactions over simulated rows
   --seed S         the first seed (default 1)
@@ -41,6 +42,7 @@ const { values } = commandLine(
       combined: { type: 'boolean', default: false },
       'one-failure': { type: 'boolean', default: false },
       clocks: { type: 'boolean', default: false },
+      shards: { type: 'boolean', default: false },
       fault: { type: 'string' },
       engine: { type: 'boolean', default: false },
       transactions: { type: 'boolean', default: false },
@@ -58,6 +60,8 @@ const { values } = commandLine(
 
 if (values['one-failure'] && !values.combined) refuse('--one-failure needs --combined');
 if (values.clocks && (!values.combined || values['one-failure'])) refuse('--clocks needs --combined alone');
+if (values.shards && (!values.combined || values['one-failure'] || values.clocks || (values.nodes ?? '6') !== '6'))
+  refuse('--shards needs --combined alone, and has six nodes');
 if (values.fault !== undefined && !values['one-failure']) refuse('--fault needs --one-failure');
 
 const common = { seed: Number(values.seed), seconds: Number(values.seconds), keep: values.keep };
@@ -81,7 +85,7 @@ async function run(): Promise<boolean> {
   }
   if ((values.nodes !== undefined || combined) && !values.engine) {
     const { runNodeSeeds } = await import('./node/main.ts');
-    const nodes = values.nodes === undefined ? undefined : Number(values.nodes);
+    const nodes = values.shards ? 6 : values.nodes === undefined ? undefined : Number(values.nodes);
     return runNodeSeeds({
       ...common,
       seeds,
@@ -92,6 +96,7 @@ async function run(): Promise<boolean> {
       ...(await failureOptions()),
       clocks: values.clocks,
       oneCopy: values['one-copy'],
+      hasShards: values.shards,
     });
   }
   const { runEngineSeeds } = await import('./engine-main.ts');

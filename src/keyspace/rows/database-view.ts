@@ -180,6 +180,12 @@ export class DatabaseView {
     // An earlier command of this view has skipped the value, and then left it in place.
     if (row.live && row.before.bytes === undefined && !row.replaced && this.source === undefined)
       this.readHead(row, false);
+    return this.used(row);
+  }
+
+  /** Requires: the row is among those seen, so that it is reset for the next command even if the guard throws. */
+  private used(row: Row): Row {
+    if (row.usedBy === 0) this.guard?.afterLookup(row);
     this.uses.note(row);
     return row;
   }
@@ -193,9 +199,7 @@ export class DatabaseView {
     const kept = this.seen.isUnused ? this.takeKept(bytes, start, end, physical) : undefined;
     this.skipsValue = true;
     try {
-      const row = kept ?? this.seen.rowOf(bytes, start, end, physical, this);
-      this.uses.note(row);
-      return row;
+      return this.used(kept ?? this.seen.rowOf(bytes, start, end, physical, this));
     } finally {
       this.skipsValue = false;
     }
@@ -207,7 +211,6 @@ export class DatabaseView {
     this.lookUp(row);
     if (row.link === undefined && this.keyspace.linkedKeys.covers(row.head, row.headLength)) this.link(row, false);
     this.keyspace.paused?.checkRow(row, this);
-    this.guard?.afterLookup(row);
   }
 
   /** Called after a commit, with the last head written and the sequence number. Keeps the row for the next command. */
@@ -231,7 +234,6 @@ export class DatabaseView {
     this.saw(kept.sequence);
     this.seen.add(row);
     this.guard?.beforeLookup(row);
-    this.guard?.afterLookup(row);
     return row;
   }
 

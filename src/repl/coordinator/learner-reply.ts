@@ -164,8 +164,11 @@ export class NotChosen {
 export class LearnerReply {
   /** Sends bytes to the client's node, as the answer to the request that it is waiting on. */
   answer: Answer = NO_ANSWER;
+  /** Set if the learner is another node than the client's. An early reply goes there, and the final answer still follows. */
+  toLearner: ((reply: Uint8Array) => void) | undefined = undefined;
   private readonly otherwise: NotChosen;
   private told: Version | undefined = undefined;
+  private passed: Version | undefined = undefined;
 
   constructor(otherwise: NotChosen) {
     this.otherwise = otherwise;
@@ -189,9 +192,10 @@ export class LearnerReply {
    * node has accepted `version`. If the row is under a lease, `home` is the slot that stores the lease's journal.
    */
   tellLearner(version: Version, answered: () => Uint8Array, home?: number): void {
-    if (this.told !== undefined) return;
-    this.told = version;
-    this.answer(encodeLearnerReply(version, answered(), home));
+    if (this.told !== undefined || version === this.passed) return;
+    if (this.toLearner === undefined) this.told = version;
+    else this.passed = version;
+    (this.toLearner ?? this.answer)(encodeLearnerReply(version, answered(), home));
   }
 
   /**

@@ -38,6 +38,7 @@ import {
   UNCERTAIN,
 } from '../coordinator/learner-reply.ts';
 import type { Outcomes, Tracking } from './outcomes.ts';
+import type { PassedReplies } from './passed-replies.ts';
 import { decodePostponed, encodeTracked } from './tracked-request.ts';
 import { slotOfRow, type RowName } from '../../keyspace/rows/row-name.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
@@ -84,6 +85,9 @@ const OWN_COPY_MS = 50;
  */
 const LEARNER_COOLDOWN_MS = 1_000;
 
+/** With this many requests in flight, the processor limits the rate, and the notices of passed-replies.ts would lower it. */
+const MAX_PASSED = 16;
+
 /**
  * The error text with which a node of any release refuses a forwarded command that it does not know. The node has run
  * no part of the request.
@@ -128,6 +132,7 @@ export class Forwarder implements Asker<Underway> {
   private inDoubt = 0;
   private readonly life = new Lifetime();
   readonly outcomes: Outcomes | undefined;
+  readonly passed: PassedReplies | undefined;
   /** Counters for INFO, since the node started. */
   readonly counts = {
     forwarded: 0,
@@ -146,10 +151,13 @@ export class Forwarder implements Asker<Underway> {
     replica: ForwarderReplica;
     mayCoordinate(slot: number): boolean;
     outcomes?: Outcomes;
+    passed?: PassedReplies;
     hooks: Hooks;
   }) {
     this.leasesHook = options.hooks.use(LEASEHOLDERS);
     this.outcomes = options.outcomes;
+    this.passed = options.passed;
+    this.passed?.listen((id, answer) => this.passedOn(id, answer));
     this.env = options.env;
     this.view = options.view;
     this.bus = options.bus;
@@ -195,12 +203,17 @@ export class Forwarder implements Asker<Underway> {
   /**
    * Returns the value for the `learner` field of a forwarded request. This node's member id asks the coordinator for an
    * early reply, which this node confirms with its own copy of the key (learner-reply.ts). Zero asks for an ordinary
-   * reply.
+   * reply. If the write has an id and a `target`, another shard of this machine may stand in (passed-replies.ts).
    */
-  learnerFor(slot: number): MemberId {
+  learnerFor(slot: number, target?: MemberId): MemberId {
     const { view } = this;
+    const { current } = view.replicas(slot);
+    if (!current.includes(view.self)) {
+      const isWorthIt = target !== undefined && this.underway.length < MAX_PASSED;
+      return isWorthIt ? (this.passed?.learnerAmong(current, target) ?? 0) : 0;
+    }
     if (this.noLearnerUntilMs !== 0 && this.nowMs() >= this.noLearnerUntilMs) this.noLearnerUntilMs = 0;
-    return this.noLearnerUntilMs === 0 && view.replicas(slot).current.includes(view.self) ? view.self : 0;
+    return this.noLearnerUntilMs === 0 ? view.self : 0;
   }
 
   /** Sends a request to `target`, which is another node. The deadline is on the monotonic clock. */
@@ -330,6 +343,13 @@ export class Forwarder implements Asker<Underway> {
         if (!change.isOver) this.handAnswer(change, reply, start);
       });
     }
+  }
+
+  private passedOn(id: number, answer: Uint8Array): void {
+    const change = this.underway.find(({ tracking }) => tracking?.id === id);
+    if (change === undefined || change.isOver) return;
+    this.counts.forwardsForetold++;
+    this.handAnswer(change, answer);
   }
 
   /**

@@ -12,8 +12,10 @@ import { LEASE_LIMITS } from './lease-limits.ts';
 export const thresholds = {
   /** A lease on one slot starts after this many transactions on the slot in quick succession. */
   oneSlot: 4,
-  /** A wide lease starts after this many multi-slot transactions in quick succession. */
+  /** A wide lease starts after this many transactions in quick succession that no lease on one slot would serve. */
   wide: 32,
+  /** A node with more leases on single slots has too few commands in each round, and asks for the wide lease. */
+  busySlots: 8,
   /** It also starts after this many writes have met another write of their key at one coordinator. */
   collisions: 32,
   /** No lease starts for this long after an eventual write in its slots, since the next one would end it. */
@@ -21,10 +23,13 @@ export const thresholds = {
 };
 
 /**
- * The maximum number of slots and slot sets for which transactions are counted. When it is reached, all counts are
- * reset.
+ * The maximum number of slots and slot sets for which transactions are counted. When it is reached, the counts of single
+ * slots are reset.
  */
 const MAX_TRACKED = 4_096;
+
+/** Busy slots keep leases of their own while they have this many transactions for each one in an idle slot. */
+const BUSY_PER_IDLE = 16;
 
 /** The coordinators of fewer contended slots combine their writes about as well as a lease does. */
 const MIN_CONTENDED_SLOTS = 3;
@@ -75,14 +80,30 @@ export class LeaseDemand {
   /** The key is the home slot for a single-slot lease, and `-1 - home` for a wide lease. */
   private readonly demands = new Map<number, Demand>();
 
-  /** Counts a transaction that has run without a lease. Returns true if a lease should be acquired now. */
-  noteTransaction(span: SpanKey, nowMs: number): boolean {
+  /**
+   * Counts a transaction that has run without a lease. Returns true if a lease should be acquired now. `mayRestart` says
+   * that this one is reason enough if a lease has just ended.
+   */
+  noteTransaction(span: SpanKey, nowMs: number, mayRestart = true): boolean {
     const demand = this.demandOf(span, nowMs);
     demand.count = nowMs - demand.lastMs > LEASE_LIMITS.maxGapMs ? 1 : demand.count + 1;
     demand.lastMs = nowMs;
     const isWanted =
-      demand.count >= (span.isWide ? thresholds.wide : thresholds.oneSlot) || nowMs < demand.eagerUntilMs;
+      demand.count >= (span.isWide ? thresholds.wide : thresholds.oneSlot) ||
+      (mayRestart && nowMs < demand.eagerUntilMs);
     return isWanted && this.mayTry(demand, nowMs);
+  }
+
+  /** Whether the slot has had no recent transaction. */
+  isIdle(slot: number, nowMs: number): boolean {
+    const demand = this.demands.get(slot);
+    return demand === undefined || demand.count === 0 || nowMs - demand.lastMs > LEASE_LIMITS.maxGapMs;
+  }
+
+  /** Counts transactions under the lease of a busy slot against the wide lease, which would take it to another node. */
+  noteSpread(span: SpanKey, transactions: number, nowMs: number): void {
+    const demand = this.demandOf(span, nowMs);
+    demand.count = Math.max(0, demand.count - transactions / BUSY_PER_IDLE);
   }
 
   /** Counts a write that has met another of its key. `writes` counts all writes of this node. Returns as `noteTransaction`. */
@@ -182,7 +203,7 @@ export class LeaseDemand {
     const key = isWide ? -1 - home : home;
     let demand = demands.get(key);
     if (demand === undefined) {
-      if (demands.size >= MAX_TRACKED) demands.clear();
+      if (demands.size >= MAX_TRACKED) for (const each of demands.keys()) if (each >= 0) demands.delete(each);
       demand = {
         collisions: undefined,
         count: 0,

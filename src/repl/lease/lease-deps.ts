@@ -36,6 +36,8 @@ export interface LeaseDeps {
   know(slot: number): Promise<void>;
   /** Whether this node is the slot's coordinator. */
   coordinates(slot: number): boolean;
+  /** Whether this node's own clients need no lease in the slot, because it is the sole replica (routing/sole-runner.ts). */
+  runsAlone(slot: number): boolean;
   readonly hooks: Hooks;
   readonly peers: Pick<Peers, 'ask' | 'tell'>;
   /** Resolves to the rows in which the member differs from this node, or to undefined unless they are few. */

@@ -10,7 +10,7 @@ import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import { must } from '../../util/assert.ts';
 import { type Span, spanOfSlot, type WideSpans } from '../replica/span.ts';
-import type { LeaseDemand } from './lease-demand.ts';
+import { type LeaseDemand, thresholds } from './lease-demand.ts';
 import type { LeaseDeps } from './lease-deps.ts';
 import { kind, LEASE_NEWS } from './lease-message.ts';
 import { candidatesFor } from './lease-spread.ts';
@@ -37,14 +37,16 @@ export class LeaseStarter {
   }
 
   /** Counts a transaction that takes locks, and acquires a lease if such transactions are frequent. */
-  noteTransaction(rows: Iterable<RowName>): void {
-    if (!this.leases.isFinishing()) this.noteDemand(new Set(Array.from(rows, slotOfRow)));
+  noteTransaction(rows: Iterable<RowName>, isForwarded: boolean): void {
+    if (!this.leases.isFinishing()) this.noteDemand(new Set(Array.from(rows, slotOfRow)), isForwarded);
   }
 
-  /** Reports all keys of a transaction that has written undeclared ones. A lease on only some of them would decline it. */
-  noteUndeclared(rows: readonly RowName[]): void {
-    const slots = new Set(rows.map(slotOfRow));
-    if (slots.size > 1 && this.spans.of(slots) === undefined) this.noteCrossing(slots);
+  /** Reports transactions under this node's lease on one slot. `held` is the number of such leases that it has. */
+  noteLeased(slot: number, transactions: number, held: number): void {
+    const span = this.spans.around(slot);
+    if (span === undefined) return;
+    if (held > thresholds.busySlots) this.noteWide(span);
+    else this.demand.noteSpread(span, transactions, this.nowMs());
   }
 
   private noteCrossing(slots: ReadonlySet<number>): void {
@@ -73,18 +75,32 @@ export class LeaseStarter {
   }
 
   /** Counts a transaction that runs without a lease, and acquires one if such transactions are frequent. */
-  private noteDemand(slots: ReadonlySet<number>): void {
+  private noteDemand(slots: ReadonlySet<number>, isForwarded = false): void {
     const [slot] = slots;
     if (slot === undefined || this.deps.replica.journals.isWide(slot)) return;
-    const span = slots.size === 1 ? spanOfSlot(slot) : this.spans.of(slots);
-    if (span === undefined) {
+    const wide = this.spans.of(slots);
+    if (wide === undefined && slots.size > 1) {
       this.noteCrossing(slots);
       return;
     }
-    if (!span.isWide && this.leases.keeps(slot)) return;
-    if (!this.demand.noteTransaction(span, this.nowMs())) return;
-    if (span.isWide) this.startWide(span);
-    else if (this.deps.coordinates(slot)) this.leases.acquire(span);
+    if (!isForwarded && this.deps.runsAlone(slot)) return;
+    if (slots.size === 1) this.noteInSlot(slot, wide);
+    else if (wide !== undefined) this.noteWide(wide);
+  }
+
+  /** Many hash tags may each be too idle for a lease of their own. So the first transaction in each counts for the wide one. */
+  private noteInSlot(slot: number, wide: Span | undefined): void {
+    if (this.leases.keeps(slot)) return;
+    const { demand } = this;
+    const span = spanOfSlot(slot);
+    const nowMs = this.nowMs();
+    if (wide !== undefined && demand.isIdle(slot, nowMs) && demand.noteTransaction(wide, nowMs, false))
+      this.startWide(wide);
+    if (demand.noteTransaction(span, nowMs) && this.deps.coordinates(slot)) this.leases.acquire(span);
+  }
+
+  private noteWide(span: Span): void {
+    if (this.demand.noteTransaction(span, this.nowMs())) this.startWide(span);
   }
 
   /** Acquires the lease, or offers it to the member that should hold it (lease-spread.ts). */

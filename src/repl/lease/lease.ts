@@ -29,6 +29,7 @@ import {
   writeJournal,
 } from './lease-deps.ts';
 import { kind } from './lease-message.ts';
+import { SlotTally } from './slot-tally.ts';
 import { Leaseholder, type LeaseholderDeps } from './leaseholder.ts';
 import type { PastJournals } from './past-journals.ts';
 import { compareRows, hasHashes } from './same-rows.ts';
@@ -71,6 +72,7 @@ export class Lease {
   readonly holder: Leaseholder;
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
+  private readonly tally: SlotTally | undefined;
   /** The HOLD requests that wait for this node's writes in flight. */
   private readonly holdAnswers: ((answer: Uint8Array) => void)[] = [];
   /** Ends a hold if a node that has asked for it is late. */
@@ -80,7 +82,7 @@ export class Lease {
   private hasServed = false;
   private hadWork = false;
   private isOutdated = false;
-  private whenEnded: (() => void) | undefined = undefined;
+  private readonly awaitingEnd: (() => void)[] = [];
   private timer: Timer | undefined = undefined;
   private timerAtMs = Number.POSITIVE_INFINITY;
 
@@ -91,6 +93,7 @@ export class Lease {
     this.span = span;
     this.replicas = replicas;
     this.follows = follows;
+    this.tally = span.isWide ? new SlotTally((slot) => view.replicas(slot).current[0] as MemberId) : undefined;
     this.address = { holder: view.self, home: span.home, has: span.has };
     this.core = new LeaseCore({
       self: view.self,
@@ -127,22 +130,29 @@ export class Lease {
    */
   close(): Promise<void> {
     const { state, id } = this.core;
-    return new Promise((resolve) => {
-      if (
-        state === 'open' ||
-        state === 'comparing' ||
-        state === 'repairing' ||
-        (state === 'opening' && id !== undefined)
-      )
-        this.whenEnded = resolve;
-      else resolve();
-      this.step({ kind: 'close' });
-    });
+    const hasJournal = ['open', 'comparing', 'repairing'].includes(state) || (state === 'opening' && id !== undefined);
+    const ended = hasJournal ? this.whenOver() : Promise.resolve();
+    this.step({ kind: 'close' });
+    return ended;
+  }
+
+  /** Requires: the lease has not ended. */
+  whenOver(): Promise<void> {
+    return new Promise((resolve) => this.awaitingEnd.push(resolve));
   }
 
   submit(work: RoundWork): void {
     this.hadWork = true;
+    this.tally?.note(work);
     this.holder.submit(work);
+  }
+
+  /** Closes the lease if it is no longer worth having. */
+  review(): void {
+    this.step({ kind: 'review', isAllowed: this.deps.isAllowed(this.span) });
+    if (this.tally?.review(this.nowMs()) !== true || this.core.state !== 'open') return;
+    this.table.backOff(this);
+    this.step({ kind: 'close' });
   }
 
   /** Closes the journal, because its slots or their replicas have changed. */
@@ -227,7 +237,7 @@ export class Lease {
         for (const watch of this.candidateWatches) watch.cancel();
         table.ended(this);
         holder.end();
-        this.whenEnded?.();
+        for (const resolve of this.awaitingEnd) resolve();
         break;
       case 'revoke':
         if (!this.isSuperseded) table.revoke(span.home, must(this.core.id, 'only an opened journal is revoked'));
@@ -388,6 +398,7 @@ export class Lease {
       submit: (row, task, deadlineMs) => coordinator.submit(row, task, deadlineMs),
       tell: (version) => notifyReplicas(deps, view.replicas(home), { kind: kind.CHOSEN, slot: home, version }),
       nowMs: () => this.nowMs(),
+      needsLease: ({ origin }) => origin !== view.self || !deps.runsAlone(home),
       handOn: (work) => this.table.handOn(work),
       atTickEnd: (run) => env.timers.atTickEnd(run),
       after: (ms, run) => env.timers.after(ms, run),

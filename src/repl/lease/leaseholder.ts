@@ -55,6 +55,8 @@ export interface LeaseholderDeps extends NoticeDeps, RoundDeps {
   isSuperseded(): boolean;
   /** Gives a write to this node's `Coordinator`, which proposes it. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void;
+  /** Whether the work is a reason to keep the lease. That of a sole replica's own clients is faster without one. */
+  needsLease(work: RoundWork): boolean;
   /** Offers work to the lease that follows this one, if there is any. */
   handOn(work: RoundWork): void;
   atTickEnd(run: () => void): void;
@@ -105,7 +107,8 @@ export class Leaseholder {
   }
 
   submit(work: RoundWork): void {
-    if (work.transactions > 0) this.deps.core.countTransaction(this.deps.nowMs(), work.transactions);
+    if (work.transactions > 0 && this.deps.needsLease(work))
+      this.deps.core.countTransaction(this.deps.nowMs(), work.transactions);
     this.deps.core.countWrite(work.plainCommands);
     this.work.push(work);
     this.delay.arrived(work.origin, work.commands);
@@ -294,7 +297,8 @@ export class Leaseholder {
       return;
     }
     const { writes, waking, contended } = must(round.rows, 'a chosen round has run');
-    if (contended > 0) deps.core.countTransaction(deps.nowMs(), contended);
+    if (contended > 0 && round.work.some((each) => deps.needsLease(each)))
+      deps.core.countTransaction(deps.nowMs(), contended);
     const finished = this.sortOut(round);
     // Under a lease, a two-phase commit releases its locks by register writes, which run after the round's commands.
     if (round.changes.length > 0) this.retryLocked();

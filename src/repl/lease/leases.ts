@@ -52,6 +52,8 @@ export class Leases implements RowLeases, WorkLeases {
   private readonly leases = new Map<number, Lease>();
   /** The wide leases among `leases`. */
   private wide: readonly Lease[] = [];
+  /** The wide spans in which leases on single slots are being closed. */
+  private readonly clearing: Span[] = [];
   /** The leases that have ended within `handBackMs`. */
   private readonly ended = new Set<Lease>();
   private readonly demand = new LeaseDemand();
@@ -126,7 +128,7 @@ export class Leases implements RowLeases, WorkLeases {
       env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
         this.heard.sweep();
         this.follower.review();
-        for (const lease of this.leases.values()) lease.step({ kind: 'review', isAllowed: deps.isAllowed(lease.span) });
+        for (const lease of this.leases.values()) lease.review();
       }),
     );
   }
@@ -223,6 +225,8 @@ export class Leases implements RowLeases, WorkLeases {
     }
     this.counts.journalTransactions += work.transactions;
     lease.submit(work);
+    if (!lease.span.isWide && work.transactions > 0)
+      this.starter.noteLeased(work.slot, work.transactions, this.leases.size - this.wide.length);
   }
 
   noteAnswer(lease: LeaseAddress, isTaken: boolean): void {
@@ -389,7 +393,16 @@ export class Leases implements RowLeases, WorkLeases {
   /** Closes this node's single-slot leases inside the span, to make room for a lease that will cover them. */
   private async closeSlotLeases(span: Span): Promise<void> {
     const inside = [...this.leases.values()].filter((lease) => !lease.span.isWide && span.has(lease.span.home));
-    await Promise.all(inside.map((lease) => lease.close()));
+    if (!span.isWide) {
+      await Promise.all(inside.map((lease) => lease.close()));
+      return;
+    }
+    // Among many busy slots, one would always have begun its next lease before the last has ended.
+    this.clearing.push(span);
+    const ended = inside.map((lease) => lease.whenOver());
+    for (const lease of inside) lease.step({ kind: 'close' });
+    await Promise.all(ended);
+    this.clearing.splice(this.clearing.indexOf(span), 1);
   }
 
   /**
@@ -399,6 +412,7 @@ export class Leases implements RowLeases, WorkLeases {
   private add(terms: LeaseTerms): Lease | undefined {
     const { span, replicas } = terms;
     if (!this.mayHold(span, replicas)) return undefined;
+    if (!span.isWide && this.clearing.some(({ has }) => has(span.home))) return undefined;
     for (const { span: other } of this.leases.values()) {
       if (span.has(other.home) || other.has(span.home)) return undefined;
     }

@@ -14,12 +14,14 @@ export type Wait = Promise<unknown> | { readonly lockedUntilMs: number } | 'next
 /** Unless it is `chosen` or `uncertain`, the work has had no effect. `unleased` means that the lease has ended. */
 export type WorkOutcome = 'chosen' | 'uncertain' | 'no-quorum' | 'overloaded' | 'unleased';
 
+export const SEVERAL_SLOTS = -1;
+
 /** Commands that have arrived together from one node, and are answered together. */
 export interface RoundWork {
   /** The slot of one of its keys. */
   readonly slot: number;
   readonly origin: MemberId;
-  /** The origin if it wants its answer along with the entry (coordinator/learner-reply.ts), else 0. */
+  /** The replica that wants the answer along with the entry (coordinator/learner-reply.ts), or 0. */
   readonly learner: MemberId;
   readonly deadlineMs: number;
   readonly commands: number;
@@ -27,6 +29,8 @@ export interface RoundWork {
   readonly transactions: number;
   /** The number of commands in its other requests. */
   readonly plainCommands: number;
+  /** Yields the slot of each transaction's declared keys, or `SEVERAL_SLOTS`. */
+  slotsOfTransactions(): Iterable<number>;
   /** Runs the commands. A round may run them again, and only the last run counts. */
   run(rows: RoundRows): Wait | undefined;
   /** Called when the last run is proposed. Returns what lets another node find its answer after a failure. */

@@ -17,9 +17,12 @@ import { LearnerReply } from '../../repl/coordinator/learner-reply.ts';
 import { listOfRuns, type OwnRun } from '../../repl/forwarding/own-runs.ts';
 import { encodePostponed, mayRunAt, NOT_EXPIRED, type TrackedRequest } from '../../repl/forwarding/tracked-request.ts';
 import type { RoundRows } from '../../repl/lease/round-rows.ts';
-import type { RoundWork, Wait, WorkOutcome } from '../../repl/lease/round-work.ts';
+import { type RoundWork, SEVERAL_SLOTS, type Wait, type WorkOutcome } from '../../repl/lease/round-work.ts';
 import type { RunReceipt } from '../../repl/lineage/edge-recorder.ts';
 import { MAX_RECEIPT_REPLY_BYTES } from '../../repl/lineage/edge.ts';
+import { keyIndexes } from '../../commands/table.ts';
+import { slotOf } from '../../schema/slot.ts';
+import type { RowCommand } from '../row-handler.ts';
 import { assert } from '../../util/assert.ts';
 import type { RunDeps } from '../client-command.ts';
 import { findOwnOutcome } from '../own-outcome.ts';
@@ -72,7 +75,7 @@ export class HeldParcel implements RoundWork {
     this.parcel = parcel;
     this.slot = slotOfRow(parcel.row);
     this.origin = parcel.origin;
-    this.learner = parcel.isLearner ? parcel.origin : 0;
+    this.learner = parcel.learner;
     this.deadlineMs = deps.coordinator.nowMs() + parcel.leftMs;
     for (const { isTransaction, steps } of parcel.requests) {
       const commands = commandsIn(steps);
@@ -85,6 +88,18 @@ export class HeldParcel implements RoundWork {
       this.tracked = sender.tracked;
       this.sender = new LearnerReply(deps.coordinator.notChosen);
       this.sender.answer = sender.answer;
+      this.sender.toLearner = deps.forwarder.passed?.senderFor(sender.tracked, parcel.learner, parcel.row);
+    }
+  }
+
+  *slotsOfTransactions(): Iterable<number> {
+    for (const { isTransaction, steps } of this.parcel.requests) {
+      if (!isTransaction) continue;
+      for (const step of steps) {
+        const slots = new Set(step.flatMap(declaredSlots));
+        if (slots.size > 1) yield SEVERAL_SLOTS;
+        else yield* slots;
+      }
     }
   }
 
@@ -177,4 +192,8 @@ export class HeldParcel implements RoundWork {
   private encode(): Uint8Array {
     return (this.encoded ??= encodeParcelAnswer(this.last as ParcelRun, this.parcel.isCompact));
   }
+}
+
+function declaredSlots({ command, args }: RowCommand): number[] {
+  return keyIndexes(command, args).map((i) => slotOf(args.bytes, args.starts[i] as number, args.ends[i] as number));
 }

@@ -3,7 +3,8 @@
  * connection, and a step has the commands that are atomic together. The bus method is FORWARD; numbers are big-endian.
  *
  * ```
- * parcel    u8 format (8) | u32 origin | u8 flags: 1 learner, 2 compact | u32 ms left | name of one key | requests, to the end
+ * parcel    u8 format (8) | u32 origin | u8 flags: 1 it is the learner, 2 compact, 4 another member is | [u32 that member]
+ *           u32 ms left | name of one key | requests, to the end
  * request   u8 flags: 1 RESP3, 2 transaction, 4 waits for locks | u16 watched keys, each: name | versions
  *           u16 steps, each: u16 commands, as in codecs/forward-codec.ts
  * answer    u8 1 | version of the round | count of keys, each: name | [u8 1 if it has that version, else 0] | version
@@ -11,7 +12,7 @@
  *           u8 2 no quorum, 3 uncertain, 4 overloaded, 8 no such lease
  * ```
  *
- * Only the answer to a compact parcel has the byte in brackets, and it leaves out a version that equals the round's.
+ * Only the answer to a compact parcel has its byte in brackets, and it leaves out a version that equals the round's.
  * Decoding malformed bytes throws `DamagedError`.
  */
 
@@ -34,7 +35,7 @@ import type { RowCommand } from '../row-handler.ts';
 
 export const PARCEL_FORMAT = 8;
 const flag = { RESP3: 1, TRANSACTION: 2, WAITS: 4 } as const;
-const parcelFlag = { LEARNER: 1, COMPACT: 2 } as const;
+const parcelFlag = { LEARNER: 1, COMPACT: 2, OTHER_LEARNER: 4 } as const;
 const CHOSEN = 1;
 const FAILURES = { 'no-quorum': 2, uncertain: 3, overloaded: 4, unleased: 8 } as const;
 /** After `again` the remaining steps may be relayed again. After `declined` the next one must take another path. */
@@ -57,7 +58,8 @@ export interface Request {
 
 export interface Parcel {
   readonly origin: MemberId;
-  readonly isLearner: boolean;
+  /** The replica that gets the answer along with the entry, or 0. */
+  readonly learner: MemberId;
   /** Whether its origin gets the effects of the commands with their replies. */
   readonly isCompact: boolean;
   readonly leftMs: number;
@@ -95,7 +97,10 @@ const scratch = new ByteWriter();
 /** `toSend` may replace the commands of a step. */
 export function encodeParcel(parcel: Parcel, toSend: (step: Step) => Step): Uint8Array {
   const out = scratch.clear().compact(parcel.isCompact).u8(PARCEL_FORMAT).u32(parcel.origin);
-  out.u8((parcel.isLearner ? parcelFlag.LEARNER : 0) | (parcel.isCompact ? parcelFlag.COMPACT : 0));
+  const { learner, origin } = parcel;
+  const learning = learner === 0 ? 0 : learner === origin ? parcelFlag.LEARNER : parcelFlag.OTHER_LEARNER;
+  out.u8(learning | (parcel.isCompact ? parcelFlag.COMPACT : 0));
+  if (learning === parcelFlag.OTHER_LEARNER) out.u32(learner);
   out.u32(Math.max(0, Math.min(0xffff_ffff, Math.ceil(parcel.leftMs)))).name(parcel.row);
   for (const { client, steps, watched, isTransaction, waitsForLocks } of parcel.requests) {
     const protocol = client.protocol === 3 ? flag.RESP3 : 0;
@@ -117,9 +122,9 @@ export function decodeParcel(payload: Uint8Array, receiver: ParcelReceiver): Par
   const requests: Request[] = [];
   const origin = from.u32();
   const kind = from.u8();
-  const isLearner = (kind & parcelFlag.LEARNER) !== 0;
   const { isCompact } = from.compact((kind & parcelFlag.COMPACT) !== 0);
-  const parcel = { origin, isLearner, isCompact, leftMs: from.u32(), row: readName(from), requests };
+  const learner = (kind & parcelFlag.OTHER_LEARNER) !== 0 ? from.u32() : (kind & parcelFlag.LEARNER) !== 0 ? origin : 0;
+  const parcel = { origin, learner, isCompact, leftMs: from.u32(), row: readName(from), requests };
   do {
     const flags = from.u8();
     if (flags >= 2 * flag.WAITS) throw new DamagedError('a relayed request has unknown flags');

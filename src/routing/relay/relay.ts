@@ -138,10 +138,10 @@ export class CommandRelay implements ParcelReceiver {
   private start(sent: SentParcel): void {
     const { coordinator, forwarder, self: origin } = this.runs;
     const { firstRow: row, requests, deadlineMs, lease } = sent;
-    const isLearner = lease.holder !== origin && forwarder.learnerFor(slotOfRow(row)) !== 0;
+    const learner = lease.holder === origin ? 0 : forwarder.learnerFor(slotOfRow(row), lease.holder);
     sent.needs = needsOf(this.runs.view, lease.holder);
     const isCompact = lease.holder === origin || sent.needs !== undefined;
-    const parcel = { origin, isLearner, isCompact, leftMs: deadlineMs - coordinator.nowMs(), row, requests };
+    const parcel = { origin, learner, isCompact, leftMs: deadlineMs - coordinator.nowMs(), row, requests };
     if (lease.holder === origin) this.submit(new HeldParcel(this.runs, parcel, (answer) => this.ended(sent, answer)));
     else {
       const payload = encodeParcel(parcel, sent.hasScripts ? this.sent.senderTo(lease.holder) : asItIs);

@@ -18,6 +18,7 @@ export const SHAPES: Readonly<Record<string, PlayedShape>> = {
   '5': { nodes: 5, replicas: 3 },
   '3-1': { nodes: 3, replicas: 3, isLastDown: true },
   s2: { nodes: 2, replicas: 1 },
+  '3x2': { nodes: 6, replicas: 3, shards: 2 },
 };
 
 /** The steps of each player. As many come before them, which fill the caches and start the leases. */

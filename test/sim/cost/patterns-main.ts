@@ -9,7 +9,7 @@ import type { Cost } from './rig.ts';
 
 const TABLE = 'test/sim/cost/patterns.txt';
 
-const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2] [--write] [--emulate] [--settled]
+const HELP = `npm run suite -- cost:patterns [--only NAME,NAME] [--shapes 1,3,5,3-1,s2,3x2] [--write] [--emulate] [--settled]
 
 Prints the lines that differ from ${TABLE}. --write rewrites the whole table.
 --emulate sets emulate-standalone, and lists the lines with a count that is more than a tenth higher. It passes no

@@ -25,6 +25,8 @@ export type Commands = readonly (readonly Word[])[];
 export interface Shape {
   readonly nodes: number;
   readonly replicas: number;
+  /** So many successive nodes are the shards of one machine, and reach each other in no time. */
+  readonly shards?: number;
   readonly flags?: readonly string[];
   readonly mostAtOnce?: number;
 }
@@ -40,12 +42,14 @@ export class Rig {
     const stage = await Stage.open({ ...shape, seed: 1, appendfsync: 'everysec', requestTimeoutMs: 5_000, flags });
     const { machines, network } = stage;
     network.faults = { ...network.faults, baseUs: 1, jitterUs: 0 };
-    for (const from of machines) {
+    const placeOf = (index: number): number => Math.floor(index / (shape.shards ?? 1));
+    for (const [i, from] of machines.entries()) {
       from.disk.faults.slowness = 0;
       // Other simulations want an index to write a segment after every few changes.
       const { upkeep } = must(from.node?.modules.partsOf(searchModule), 'it serves').searches.indexes;
       upkeep.limits = { ...upkeep.limits, tailChanges: 1_000 };
-      for (const to of machines) network.lag(from.name, to.name, ROUND_TRIP_MS * 500);
+      for (const [j, to] of machines.entries())
+        if (i === j || placeOf(i) !== placeOf(j)) network.lag(from.name, to.name, ROUND_TRIP_MS * 500);
     }
     if (shape.nodes > 1) await built(stage);
     await stage.loop.advance(3_000);

@@ -10,7 +10,7 @@ import { keepFormation, keptFormation } from './formation-cache.ts';
 import { argumentsOf, machineName, type Setting } from './setting.ts';
 import { SimCluster, areReady } from './sim-cluster.ts';
 
-type Shape = Pick<Setting, 'nodes' | 'replicas' | 'centres'>;
+type Shape = Pick<Setting, 'nodes' | 'replicas' | 'centres'> & { readonly shards?: number | undefined };
 
 export interface Formation {
   /** By index of the machine. */
@@ -29,7 +29,7 @@ const SEED = 20_261_121;
 const formations = new Map<string, Promise<Formation>>();
 
 export function formationOf(setting: Shape): Promise<Formation> {
-  const name = `${setting.nodes}-${setting.replicas}-${SLOT_COUNT}${setting.centres?.slice(0, setting.nodes).join('') ?? ''}`;
+  const name = `${setting.nodes}x${setting.shards ?? 1}-${setting.replicas}-${SLOT_COUNT}${setting.centres?.slice(0, setting.nodes).join('') ?? ''}`;
   let formation = formations.get(name);
   if (formation === undefined) {
     formation = keptOrFormed(name, setting);
@@ -46,11 +46,13 @@ async function keptOrFormed(name: string, setting: Shape): Promise<Formation> {
   return formation;
 }
 
-async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
+async function form({ nodes, replicas, centres, shards = 1 }: Shape): Promise<Formation> {
   const cluster = new SimCluster(SEED);
   const { machines, violations } = cluster;
   for (let index = 0; index < nodes; index++) {
-    const seeds = index === 0 ? [] : [machineName(0)];
+    const shard = shards === 1 ? undefined : { index: index % shards, count: shards };
+    // A further shard joins through the first one of its machine.
+    const seeds = index === 0 ? [] : [machineName(shard === undefined || shard.index === 0 ? 0 : index - shard.index)];
     const args = argumentsOf({
       index,
       nodes,
@@ -61,7 +63,7 @@ async function form({ nodes, replicas, centres }: Shape): Promise<Formation> {
       seeds,
       centres,
     });
-    const machine = cluster.addMachine({ name: machineName(index), args });
+    const machine = cluster.addMachine({ name: machineName(index), args, shard });
     machine.disk.faults = { ...machine.disk.faults, slowness: 0.1 };
     machine.diskFaultsAtStart = machine.disk.faults;
     machine.start();

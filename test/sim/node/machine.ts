@@ -5,7 +5,7 @@
 
 import { Config } from '../../../src/config/config.ts';
 import { searchModule } from '../../../src/search/module.ts';
-import { NO_MACHINE } from '../../../src/dispatch/machine.ts';
+import { type MachineShard, NO_MACHINE } from '../../../src/dispatch/machine.ts';
 import type { Env, Log, LogFields } from '../../../src/env/env.ts';
 import { assert, must } from '../../../src/util/assert.ts';
 import type { Engine } from '../../../src/engine/engine.ts';
@@ -50,6 +50,8 @@ export interface MachineOptions {
   readonly args: readonly string[];
   /** The default is the product's list. */
   readonly modules?: readonly Module[] | undefined;
+  /** Set if the process is a shard. It has a host and a disk of its own all the same, and no supervisor to hand it clients. */
+  readonly shard?: Pick<MachineShard, 'index' | 'count'> | undefined;
   readonly skewMs?: number;
   readonly drift?: number;
   /** What its disk holds at first; nothing when left out. */
@@ -160,7 +162,7 @@ export class Machine {
     Node.start({
       env,
       config,
-      machine: { ...NO_MACHINE, bootId: `${this.name} ${this.boots}` },
+      machine: { ...NO_MACHINE, bootId: `${this.name} ${this.boots}`, shard: unsupervised(this.options.shard) },
       version: '0.0.0',
       modules: this.options.modules ?? MODULES,
       onFatal: (error) => this.failed(life, `fatal: ${error.message}`),
@@ -402,4 +404,10 @@ export class Machine {
     };
     return { debug: line('debug'), info: line('info'), warn: line('warn'), error: line('error') };
   }
+}
+
+function unsupervised(place: MachineOptions['shard']): MachineShard | undefined {
+  const refuse = (): Promise<never> => Promise.reject(new Error('a simulated shard has no supervisor'));
+  const calls = { setConfig: refuse, runOnOthers: refuse, moveMachine: refuse, shutDown: refuse };
+  return place && { ...place, ...calls, supervisorId: 1 };
 }

@@ -40,6 +40,8 @@ export interface NodeRunOptions extends OneFailureOptions {
   readonly clocks?: boolean;
   /** Runs in which each key has a single replica. */
   readonly oneCopy?: boolean;
+  /** Combined runs on three machines of two shards. */
+  readonly hasShards?: boolean;
 }
 
 const PROGRESS_MS = 10_000;
@@ -85,7 +87,8 @@ export async function runNodeSeeds(options: NodeRunOptions): Promise<boolean> {
   return failures === 0;
 }
 
-function modeOf({ combined, purges, oneCopy, oneFailure, fault, clocks }: NodeRunOptions): string {
+function modeOf({ combined, purges, oneCopy, oneFailure, fault, clocks, hasShards }: NodeRunOptions): string {
+  if (hasShards === true) return ' --combined --shards';
   if (clocks === true) return ' --combined --clocks';
   if (oneFailure === true) return ` --combined --one-failure${fault === undefined ? '' : ` --fault ${fault}`}`;
   return combined ? ' --combined' : purges ? ' --purges' : oneCopy === true ? ' --one-copy' : '';
@@ -99,16 +102,19 @@ async function runLinked(seed: number, trace: boolean): Promise<{ wrong: readonl
 
 /**
  * No disk may lose anything, since no other replica has it. A node joins in every other run, so that slots move. Two runs
- * of three have pipelines, which run as chains.
+ * of three have pipelines, which run as chains, and one of those also transactions, scripts and clients that block.
  */
 function oneCopy(seed: number, nodes: number): Partial<Swarm> {
   const swarm = { replicas: 1, losesDisk: false, rots: false, joins: nodes > 2 && seed % 2 === 0 };
-  return seed % 3 === 0 ? swarm : { ...swarm, companies: ['pipelines'], missChance: seed % 5 === 0 ? 0.05 : 0 };
+  if (seed % 3 === 0) return swarm;
+  const others = seed % 3 === 1 ? [] : (['accounts', 'tokens', 'queues', 'scripts'] as const);
+  return { ...swarm, companies: ['pipelines', ...others], missChance: seed % 5 === 0 ? 0.05 : 0 };
 }
 
 function sceneOf(seed: number, options: NodeRunOptions): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
   if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
+  if (options.hasShards === true) return { seed, nodes, swarm: { ...drawCombination(seed), shards: 2, joins: false } };
   if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, nodes, options.fault) };
   if (options.combined) return { seed, nodes, swarm: drawCombination(seed, options.clocks) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };

@@ -176,8 +176,8 @@ const FNV_PRIME = 0x01000193;
 
 export async function runScene(options: SceneOptions): Promise<SceneResult> {
   const swarm = { ...drawSwarm(new Prng(options.seed).split('swarm'), options.nodes), ...options.swarm };
-  const { nodes, replicas, joins } = swarm;
-  const formation = nodes === 1 ? undefined : await formationOf({ nodes: joins ? nodes - 1 : nodes, replicas });
+  const { nodes, replicas, joins, shards } = swarm;
+  const formation = nodes === 1 ? undefined : await formationOf({ nodes: joins ? nodes - 1 : nodes, replicas, shards });
   const scene = new Scene(options, swarm, formation);
   thresholds.wide = swarm.hasWideJournals ? 2 : Infinity;
   thresholds.collisions = swarm.hasWideJournals ? 6 : Infinity;

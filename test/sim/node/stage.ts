@@ -45,6 +45,8 @@ export class Stage extends SimCluster {
     mostAtOnce?: number;
     later?: number;
     replicas?: number;
+    /** So many successive nodes have joined as the shards of one machine. Each now listens for its clients itself. */
+    shards?: number;
     requestTimeoutMs?: number;
     /** The data centre of each machine, the later ones included. */
     centres?: readonly string[];
@@ -55,7 +57,7 @@ export class Stage extends SimCluster {
   }): Promise<Stage> {
     const { nodes, seed, later = 0, replicas = Math.min(nodes, 3), requestTimeoutMs = 1_000, centres } = options;
     const stage = new Stage(seed);
-    const formation = nodes === 1 ? undefined : await formationOf({ nodes, replicas, centres });
+    const formation = nodes === 1 ? undefined : await formationOf({ nodes, replicas, centres, shards: options.shards });
     stage.loop.wallOffsetMs += formation?.ms ?? 0;
     const { appendfsync = 'always', copyThreshold = 1024 * 1024, isDirect = true, hasSmallPieces = false } = options;
     const setting = { nodes, replicas, appendfsync, requestTimeoutMs, copyThreshold, isDirect, hasSmallPieces };

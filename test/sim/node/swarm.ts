@@ -87,6 +87,8 @@ const LATER_COMPANY_CHANCE = 0.2;
 export interface Swarm {
   readonly nodes: number;
   readonly replicas: number;
+  /** So many successive nodes are the shards of one machine. */
+  readonly shards?: number;
   /** The last node joins while clients work and things go wrong. */
   readonly joins: boolean;
   readonly clients: number;
