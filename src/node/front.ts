@@ -1,6 +1,6 @@
 /** Connects the RESP server to the dispatcher. */
 
-import type { ClusterView } from '../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../cluster/cluster-view.ts';
 import type { Engine } from '../engine/engine.ts';
 import { type SessionLimits, defaultSessionLimits } from '../resp/limits.ts';
 import { RespServer } from '../resp/server.ts';
@@ -23,6 +23,7 @@ export function newFront(
     limits: followLimits(server),
     peers: {
       remoteRttMs: () => view()?.remoteRttMs() ?? 0,
+      nearRttMs: () => nearRttMs(view()),
       areAllHealthy: () => {
         const keeper = view();
         return keeper?.topology?.members.every(({ id }) => keeper.isHealthy(id)) ?? true;
@@ -71,4 +72,15 @@ function followLimits({ config, memoryPlan }: Server): SessionLimits {
     limits.output = { normal, pubsub };
   });
   return limits;
+}
+
+function nearRttMs(view: ClusterView | undefined): number {
+  const members = view?.topology?.members;
+  if (view === undefined || members === undefined) return 0;
+  const centre = members.find(({ id }) => id === view.self)?.dataCentre;
+  const near = members.filter(({ id, dataCentre }) => dataCentre === centre && isPrompt(view, id));
+  return near.reduce(
+    (longest, { id }) => (Number.isFinite(view.rttMs(id)) ? Math.max(longest, view.rttMs(id)) : longest),
+    0,
+  );
 }

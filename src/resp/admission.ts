@@ -19,6 +19,7 @@
 import type { Clock, Timer, Timers } from '../env/env.ts';
 import { assert } from '../util/assert.ts';
 import { ExemptTurns } from './exempt-turns.ts';
+import { WindowFloor } from './window-floor.ts';
 
 /** How long a tick starts commands as they are read, and then again how long it serves the queue. */
 export const TICK_BUDGET_US = 4_000;
@@ -36,12 +37,11 @@ export const TARGET_LATENCY_MS = 100;
 /** A write that is forwarded to another data centre can take this many round trips without any overload. */
 const REMOTE_ROUND_TRIPS = 4;
 
-/** The lower bound keeps an idle node ready for a burst. The upper bound limits memory. */
-export const MIN_WINDOW = 64;
+/** It limits memory. The lower bound is in window-floor.ts. */
 export const MAX_WINDOW = 8_192;
 
-/** However small the window is, pipelines share this many commands, since those that travel together are cheap. */
-export const MIN_PIPELINED = 256;
+/** Pipelines share at least this many times the least window, since commands that travel together are cheap. */
+const PIPELINED_FLOORS = 4;
 
 /** Requests in flight may have this many bytes, which is well below what the bus queues for one peer. */
 export const MAX_BYTES_IN_FLIGHT = 8 * 1024 * 1024;
@@ -99,10 +99,12 @@ export interface AdmissionDeps {
 export interface Peers {
   /** The round-trip time to the other data centres, or 0 if there are none. */
   remoteRttMs(): number;
+  /** The longest round-trip time to a prompt member in this data centre, or 0 if there is none. */
+  nearRttMs(): number;
   areAllHealthy(): boolean;
 }
 
-export const NO_PEERS: Peers = { remoteRttMs: () => 0, areAllHealthy: () => true };
+export const NO_PEERS: Peers = { remoteRttMs: () => 0, nearRttMs: () => 0, areAllHealthy: () => true };
 
 /** A first-in, first-out queue. A flow that was closed while it waited is skipped when it reaches the front. */
 class FlowQueue {
@@ -141,6 +143,7 @@ export class Admission {
   private readonly light = new FlowQueue();
   private readonly heavy = new FlowQueue();
   private lightLeadUs = 0;
+  private readonly floor: WindowFloor;
   private countedFlows = 0;
   private countedBytes = 0;
   /** Completions are counted in periods as long as the target latency. */
@@ -159,12 +162,13 @@ export class Admission {
 
   constructor(deps: AdmissionDeps) {
     this.deps = deps;
+    this.floor = new WindowFloor(() => deps.peers.nearRttMs());
     this.exempt = new ExemptTurns(deps.clock, deps.timers, TICK_BUDGET_US);
   }
 
   /** The current period counts too, so the window doubles with each round trip when load arrives. */
   get window(): number {
-    return Math.min(MAX_WINDOW, Math.max(MIN_WINDOW, this.completed, this.completedBefore));
+    return Math.min(MAX_WINDOW, Math.max(this.floor.size, this.completed, this.completedBefore));
   }
 
   open(events: FlowEvents): Flow {
@@ -176,6 +180,8 @@ export class Admission {
   /** Whether the flow may start a command now. `started` is the number that it has started without interruption. */
   admits(flow: Flow, started: number): boolean {
     if (started > 0) {
+      // The commands so far may all have been exempt, as MULTI is.
+      if (this.countedFlows > 0 && flow !== this.called && !flow.isCounted && !this.hasRoomFor(flow)) return false;
       if (this.waiting > 0) return this.deps.clock.monotonicUs() < this.sliceEndUs;
       return started % COMMANDS_PER_CLOCK_READING !== 0 || this.deps.clock.monotonicUs() < this.budgetEndUs;
     }
@@ -189,7 +195,8 @@ export class Admission {
   /** Whether the flow has its share of the window in flight, and must wait for one of its own commands to end. */
   isFull(flow: Flow): boolean {
     if (flow.inFlight === 0) return false;
-    const fairCount = Math.max(MIN_PIPELINED, this.window) / Math.max(1, this.countedFlows + this.waiting);
+    const shared = Math.max(PIPELINED_FLOORS * this.floor.size, this.window);
+    const fairCount = shared / Math.max(1, this.countedFlows + this.waiting);
     return flow.inFlight >= fairCount || this.countedBytes >= MAX_BYTES_IN_FLIGHT;
   }
 
@@ -221,6 +228,7 @@ export class Admission {
     flow.inFlight--;
     this.inFlight--;
     this.completed++;
+    this.floor.completed++;
     this.count(flow);
     if (flow.isClosed && flow.inFlight === 0) this.flows.delete(flow);
     if (this.waiting > 0 && !this.isTickOpen) this.openTick(this.deps.clock.monotonicUs());
@@ -267,7 +275,9 @@ export class Admission {
     this.deps.timers.atTickEnd(this.onTickEnd);
     if (nowUs < this.periodEndUs) return;
     // The period may have lasted longer than planned, for example while the node was idle.
-    const targetUs = 1000 * this.targetMs;
+    const { targetMs } = this;
+    const targetUs = 1000 * targetMs;
+    this.floor.review(nowUs, targetMs, this.countedFlows + this.waiting);
     this.completedBefore = Math.floor((this.completed * targetUs) / (targetUs + nowUs - this.periodEndUs));
     this.completed = 0;
     this.periodEndUs = nowUs + targetUs;
@@ -314,7 +324,9 @@ export class Admission {
     this.timer = undefined;
     if (this.waiting === 0) return;
     const checks = ++this.checks;
-    const stuckTargets = this.deps.peers.areAllHealthy() ? STUCK_AFTER_TARGETS : STUCK_AFTER_TARGETS_DEGRADED;
+    // Starved members miss heartbeats, and letting more commands in would only starve them further.
+    const isDegraded = !this.floor.isLowered && !this.deps.peers.areAllHealthy();
+    const stuckTargets = isDegraded ? STUCK_AFTER_TARGETS_DEGRADED : STUCK_AFTER_TARGETS;
     const stuckChecks = (stuckTargets * this.targetMs) / CHECK_INTERVAL_MS;
     for (const flow of this.flows) if (checks - flow.progressAtCheck > stuckChecks) this.uncount(flow);
     for (const queue of [this.light, this.heavy]) {

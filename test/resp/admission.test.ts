@@ -7,13 +7,13 @@ import { OK } from '../../src/commands/reply.ts';
 import {
   CHECK_INTERVAL_MS,
   MAX_BYTES_IN_FLIGHT,
-  MIN_WINDOW,
   SLICE_US,
   STUCK_AFTER_TARGETS,
   TARGET_LATENCY_MS,
   TICK_BUDGET_US,
   TURN_TIMEOUT_MS,
 } from '../../src/resp/admission.ts';
+import { USUAL_FLOOR } from '../../src/resp/window-floor.ts';
 import { PendingReply } from '../../src/dispatch/pending-reply.ts';
 import { Prng } from '../sim/prng.ts';
 import { type FakeConnection, FakeRespServer } from '../support/fake-resp-server.ts';
@@ -125,7 +125,7 @@ test('a client that gets no turn is refused, but not for PING, and not if its re
   const rig = await Rig.open();
   const [refused, operator, silent] = [rig.resp.newConnection(), rig.resp.newConnection(), rig.resp.newConnection()];
   silent.send('off\r\n');
-  rig.connect(4 * MIN_WINDOW, 'work\r\n');
+  rig.connect(4 * USUAL_FLOOR, 'work\r\n');
   refused.send('work\r\nping\r\nwork\r\n');
   operator.send('ping\r\n');
   silent.send('work\r\n');
@@ -136,7 +136,7 @@ test('a client that gets no turn is refused, but not for PING, and not if its re
   rig.run(CHECK_INTERVAL_MS, 0);
   assert.equal(refused.newlyReceived(), `${REFUSED}+OK\r\n${REFUSED}`);
   const started = rig.queue.length;
-  assert.equal(started + rig.resp.server.stats.commandsShed, 4 * MIN_WINDOW + 2);
+  assert.equal(started + rig.resp.server.stats.commandsShed, 4 * USUAL_FLOOR + 2);
   refused.send('work\r\n');
   rig.run(100, Infinity);
   assert.equal(refused.newlyReceived(), '+OK\r\n');
@@ -146,7 +146,7 @@ test('a client that gets no turn is refused, but not for PING, and not if its re
 
 test('blocked clients are no load', async () => {
   const rig = await Rig.open();
-  rig.connect(2 * MIN_WINDOW, 'block\r\n');
+  rig.connect(2 * USUAL_FLOOR, 'block\r\n');
   rig.connect(1, 'work\r\n');
   assert.equal(rig.queue.length, 1);
   assert.equal(rig.resp.server.stats.admissionWaits, 0);
@@ -154,12 +154,16 @@ test('blocked clients are no load', async () => {
 
 test('the commands of a closed connection count until they end or are stuck', async () => {
   const rig = await Rig.open();
-  for (const each of rig.connect(MIN_WINDOW + 1, 'work\r\n')) each.events?.onClose();
+  for (const each of rig.connect(USUAL_FLOOR + 1, 'work\r\n')) each.events?.onClose();
   rig.connect(1, 'work\r\n');
   rig.run(STUCK_AFTER_TARGETS * TARGET_LATENCY_MS, 0);
-  assert.equal(rig.queue.length, MIN_WINDOW);
+  assert.equal(rig.queue.length, USUAL_FLOOR);
   rig.run(CHECK_INTERVAL_MS, 0);
-  assert.equal(rig.queue.length, MIN_WINDOW + 1, 'the open connection has run, and the closed one that waited has not');
+  assert.equal(
+    rig.queue.length,
+    USUAL_FLOOR + 1,
+    'the open connection has run, and the closed one that waited has not',
+  );
   rig.run(10, Infinity);
   assert.equal(rig.resp.server.admission.inFlight, 0);
 });
@@ -167,11 +171,11 @@ test('the commands of a closed connection count until they end or are stuck', as
 test('the bytes in flight are limited', async () => {
   const rig = await Rig.open();
   const bytes = 250_000;
-  rig.connect(MIN_WINDOW, encodeCommand(['work', 'v'.repeat(bytes)]));
+  rig.connect(USUAL_FLOOR, encodeCommand(['work', 'v'.repeat(bytes)]));
   rig.resp.endTurn();
   assert.equal(rig.queue.length, Math.ceil(MAX_BYTES_IN_FLIGHT / bytes));
   rig.run(100, Infinity);
-  assert.equal(rig.completed, MIN_WINDOW);
+  assert.equal(rig.completed, USUAL_FLOOR);
 });
 
 test('with max-queue-wait, ten times the capacity is served at full rate, and no backlog is left', async () => {

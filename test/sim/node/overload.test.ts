@@ -1,7 +1,7 @@
 /** Whole nodes under load: what a refusal means for the commands around it, who is no load, and slow replicas and disks. */
 
 import assert from 'node:assert/strict';
-import { MIN_WINDOW } from '../../../src/resp/admission.ts';
+import { USUAL_FLOOR } from '../../../src/resp/window-floor.ts';
 import { must } from '../../../src/util/assert.ts';
 import type { ReplyText } from './operation.ts';
 import { scenario } from './scenario.ts';
@@ -63,7 +63,7 @@ scenario(
 scenario('blocked and paused clients keep nobody out, and a crowd is served in turns', async (seed) => {
   const stage = (await Stage.open({ nodes: 3, seed })).withFastDisks();
   const crowd = (commands: (i: number) => readonly string[]): ReplyText[][] =>
-    Array.from({ length: MIN_WINDOW + 10 }, (_, i) => pipeline(stage, 0, commands(i)));
+    Array.from({ length: USUAL_FLOOR + 10 }, (_, i) => pipeline(stage, 0, commands(i)));
   crowd((i) => [`BLPOP list:${i} 0`]);
   assert.equal(await stage.ask(0, 'CLIENT', 'PAUSE', '60000', 'WRITE'), '+OK');
   const paused = crowd((i) => [`SET paused:${i} 1`]);
