@@ -23,6 +23,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   followers: () => import('./followers.ts'),
   ranges: () => import('./ranges.ts'),
   shards: () => import('./shards.ts'),
+  cores: () => import('./cores.ts'),
   series: () => import('./series.ts'),
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
@@ -68,6 +69,7 @@ const HELP = `npm run bench -- [MODE] [options]
   followers          a Redis that follows: its first copy beside an export, its lag, and what it adds to a write
   ranges             ranges in an ordered prefix on one node and on three, and what the order adds to a new key
   shards             --shards 2 beside one process: CPU of an operation, by the kind of client
+  cores              what I/O threads, shards and more machines would serve with a core for each thread; overload
   series             time series beside a SET and beside Kvrocks, and the size of a sample
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile

@@ -13,7 +13,7 @@ import {
   TICK_BUDGET_US,
   TURN_TIMEOUT_MS,
 } from '../../src/resp/admission.ts';
-import { USUAL_FLOOR } from '../../src/resp/window-floor.ts';
+import { FLOOR_TARGETS, LOWEST_FLOOR, STARVED_RTT_MS, USUAL_FLOOR, WindowFloor } from '../../src/resp/window-floor.ts';
 import { PendingReply } from '../../src/dispatch/pending-reply.ts';
 import { Prng } from '../sim/prng.ts';
 import { type FakeConnection, FakeRespServer } from '../support/fake-resp-server.ts';
@@ -102,6 +102,33 @@ test('the window grows until it no longer limits commands that are slow without 
   }
   assert.equal(rig.resp.server.admission.waiting, 0);
   assert.ok(rig.queue.length >= 1_000, `${rig.queue.length} commands are in flight`);
+});
+
+test('a command that is exempt lets no other pass the window behind it', async () => {
+  const rig = await Rig.open();
+  const clients = rig.connect(4 * USUAL_FLOOR, 'ping\r\nwork\r\n');
+  rig.resp.endTurn();
+  assert.equal(rig.queue.length, USUAL_FLOOR);
+  rig.run(100, Infinity);
+  assert.ok(clients.every((each) => repliesOf(each) === 2));
+});
+
+test('the least window shrinks while commands and the bus are both slow, and only then', () => {
+  let rttMs = 0;
+  let nowUs = 0;
+  const floor = new WindowFloor(() => rttMs);
+  const after = (completed: number, busyFlows: number): number => {
+    floor.completed = completed;
+    floor.review((nowUs += 1000 * FLOOR_TARGETS * TARGET_LATENCY_MS), TARGET_LATENCY_MS, busyFlows);
+    return floor.size;
+  };
+  assert.equal(after(1, 1_000), USUAL_FLOOR, 'commands that wait for a lock');
+  rttMs = STARVED_RTT_MS;
+  assert.equal(after(1, 3), USUAL_FLOOR, 'few clients on a slow network');
+  assert.deepEqual([after(40, 1_000), after(1, 1_000), after(500, 1_000)], [40, LOWEST_FLOOR, USUAL_FLOOR]);
+  after(1, 1_000);
+  rttMs = 0;
+  assert.deepEqual([after(1, 1_000), after(1, 1_000)], [2 * LOWEST_FLOOR, USUAL_FLOOR]);
 });
 
 test('a light client does not wait for a round of greedy ones, and no tick runs long', async () => {

@@ -43,8 +43,8 @@ export interface GatherView {
 
 export type GatherEvent =
   | { readonly kind: 'report'; readonly footprints: readonly Footprint[] }
-  /** A window has ended. There is no view unless this node is the rebalancer, and has found the cluster balanced. */
-  | { readonly kind: 'window'; readonly view: GatherView | undefined }
+  /** Time has passed. There is no view unless this node is the rebalancer, and has found the cluster balanced. */
+  | { readonly kind: 'tick'; readonly elapsedMs: number; readonly view: GatherView | undefined }
   /** heavy-slots.ts says which slots are heavy. */
   | { readonly kind: 'measured'; readonly slotBytes: SlotBytes; readonly heavy: readonly number[] }
   /** The attempt to start the moves has ended, in whatever way. */
@@ -65,7 +65,10 @@ export class GatherCore {
   private state: 'watching' | 'measuring' | 'starting' = 'watching';
   private window: Footprint[] = [];
   private windowSlots = 0;
+  private windowMs = 0;
   private windows: (readonly Footprint[])[] = [];
+  /** How long each of the last windows has lasted. */
+  private durationsMs: number[] = [];
   /** The last one, until a later document shows which of its slots have arrived. */
   private proposal: Proposal | undefined = undefined;
   private layout = '';
@@ -80,8 +83,11 @@ export class GatherCore {
       case 'report':
         this.take(event.footprints);
         return undefined;
-      case 'window':
-        return this.endWindow(event.view, nowMs);
+      case 'tick':
+        this.windowMs += event.elapsedMs;
+        return this.windowMs >= gatherLimits.windowMs || isBusy(this.window)
+          ? this.endWindow(event.view, nowMs)
+          : undefined;
       case 'measured':
         return this.start(event.slotBytes, new Set(event.heavy), nowMs);
       case 'changed':
@@ -102,8 +108,9 @@ export class GatherCore {
 
   private endWindow(view: GatherView | undefined, nowMs: number): GatherEffect | undefined {
     this.windows = [...this.windows, this.window].slice(-gatherLimits.windows);
+    this.durationsMs = [...this.durationsMs, this.windowMs].slice(-gatherLimits.windows);
     this.window = [];
-    this.windowSlots = 0;
+    this.windowSlots = this.windowMs = 0;
     // A load that has just begun is watched for all windows, so that its groups are complete.
     if (this.windows.every(({ length }) => length === 0)) this.windows = [];
     if (view === undefined || this.state !== 'watching' || this.windows.length < gatherLimits.windows) return undefined;
@@ -115,7 +122,7 @@ export class GatherCore {
     const { windows, gathered, large } = this;
     const steady = steadySlots(windows);
     this.remember(topology, steady, nowMs);
-    const minCount = (gatherLimits.minPerSecond * windows.length * gatherLimits.windowMs) / 1000;
+    const minCount = (gatherLimits.minPerSecond * sum(this.durationsMs)) / 1000;
     const groups = groupsOf(windows, steady).filter(({ count }) => count >= minCount);
     if (groups.length === 0) return undefined;
     const exchanges = planExchanges(groups, {
@@ -179,4 +186,10 @@ export class GatherCore {
   private get recentExchanges(): number {
     return sum(this.recent.map(({ exchanges }) => exchanges));
   }
+}
+
+function isBusy(window: readonly Footprint[]): boolean {
+  const counts = new Map<number, number>();
+  for (const { slots, count } of window) for (const slot of slots) counts.set(slot, (counts.get(slot) ?? 0) + count);
+  return [...counts.values()].some((count) => count >= gatherLimits.busyCount);
 }

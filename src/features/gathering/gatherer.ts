@@ -17,6 +17,7 @@ import { wire } from '../../util/wire.ts';
 import { replicasAt } from './exchanges.ts';
 import { GatherCore, type GatherEffect, type GatherEvent } from './gather-core.ts';
 import { HEAVY_SLOTS } from './heavy-slots.ts';
+import { reportIntervalMs } from './limits.ts';
 import { type Footprint, footprintsOf, Sampler } from './sampler.ts';
 import { UntaggedPrefixes } from './untagged-prefixes.ts';
 
@@ -57,6 +58,8 @@ export class Gatherer {
   private readonly core = new GatherCore();
   /** False while all slots have the same replicas, so that a cluster of three pays nothing. */
   private isSampling = false;
+  /** The table of slots for which that was decided. */
+  private slots: Topology['slots'] | undefined = undefined;
 
   constructor(options: GathererOptions) {
     this.options = options;
@@ -67,21 +70,24 @@ export class Gatherer {
     if (this.isSampling) this.sampler.note(rows);
   }
 
-  async endWindow(): Promise<void> {
+  /** Reports the samples, and decides if this node is the rebalancer and a window has ended. */
+  async tick(): Promise<void> {
     const { keeper, peers, env } = this.options.kernel;
     const { topology, self } = keeper;
     if (topology === undefined || self === 0) return;
-    this.isSampling = hasSeveralSets(topology);
+    if (topology.slots !== this.slots) this.isSampling = hasSeveralSets(topology);
+    this.slots = topology.slots;
     const window = this.sampler.endWindow();
     const crossing = window.samples.filter(({ slots }) => crosses(topology, slots));
-    this.prefixes.add(crossing, window.weight);
+    const elapsedMs = reportIntervalMs();
+    this.prefixes.add(crossing, window.weight, elapsedMs);
     const isHealthy = (id: number): boolean => keeper.isHealthy(id);
     const isOn = this.isOn(topology);
     const rebalancer = isOn && window.samples.length > 0 ? rebalancerOf(topology, isHealthy) : undefined;
     if (rebalancer === self) this.step({ kind: 'report', footprints: footprintsOf(window) });
     else if (rebalancer !== undefined) peers.tell(rebalancer, FOOTPRINTS, footprintsOf(window));
     const view = isOn && this.options.isAtRest() ? { topology, isHealthy } : undefined;
-    const wanted = this.step({ kind: 'window', view });
+    const wanted = this.step({ kind: 'tick', elapsedMs, view });
     if (wanted?.kind !== 'measure') return;
     const replicas = new Set(wanted.slots.flatMap((slot) => replicasAt(topology, slot)));
     const [slotBytes, answers] = await Promise.all([

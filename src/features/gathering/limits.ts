@@ -1,8 +1,12 @@
 /** The limits of gathering, each with its reason. Simulations change them, so that it happens often. */
 
 export const gatherLimits = {
-  /** Each node reports its samples at this interval, and the rebalancer decides as often. */
+  /** The rebalancer collects the samples of this time in one window, and decides as often. */
   windowMs: 2_000,
+  /** Each node reports its samples at this interval. */
+  reportMs: 500,
+  /** A window ends early once one slot has had this many transactions, since those would take locks until the decision. */
+  busyCount: 100,
   /** A decision rests on this many windows, all of which follow the last moves. */
   windows: 6,
   /** A slot is steady if it occurs in this many of them. The slot of a short job's own key does not. */
@@ -15,7 +19,11 @@ export const gatherLimits = {
   maxGroupSlots: 128,
 };
 
-/** A node keeps this many transactions of a window. A group of the largest size then shows each slot a few times. */
+export function reportIntervalMs(): number {
+  return Math.min(gatherLimits.reportMs, gatherLimits.windowMs);
+}
+
+/** A node keeps this many transactions for one report. A group of the largest size then shows each slot a few times. */
 export const MAX_SAMPLES = 512;
 
 /** A transaction with more keys is bulk work, and is not sampled. */

@@ -16,7 +16,7 @@ import { replicaModule } from '../../wiring/replica.ts';
 import { topologyModule } from '../../wiring/topology/module.ts';
 import { FOOTPRINTS, Gatherer } from './gatherer.ts';
 import { HEAVY_SLOTS, HeavySlots } from './heavy-slots.ts';
-import { gatherLimits } from './limits.ts';
+import { reportIntervalMs } from './limits.ts';
 import type { UntaggedPrefix } from './untagged-prefixes.ts';
 
 const UNTAGGED = 'kv.untagged';
@@ -42,9 +42,7 @@ export const gatheringModule = defineClusterModule({
       note: (rows) => gatherer.note(rows),
       noteCollection: (slot, extent) => heavy.noteCollection(slot, extent),
     });
-    jobs.every({ name: 'gathering', intervalMs: () => gatherLimits.windowMs, isDetached: true }, () =>
-      gatherer.endWindow(),
-    );
+    jobs.every({ name: 'gathering', intervalMs: reportIntervalMs, isDetached: true }, () => gatherer.tick());
     const shownTo = (client: Client): UntaggedPrefix[] =>
       gatherer.prefixes.found.filter(({ example }) => mayRead(client, UNTAGGED, example));
     return {

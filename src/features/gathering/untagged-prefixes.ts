@@ -40,9 +40,9 @@ export class UntaggedPrefixes {
     return [...all.values()].sort((a, b) => b.perSecond - a.perSecond);
   }
 
-  /** Takes the samples of one window that cross replica sets, each of which stands for `weight` transactions. */
-  add(crossing: readonly Sample[], weight: number): void {
-    if (this.windows === PERIOD_WINDOWS) {
+  /** Takes the samples of `elapsedMs` that cross replica sets, each of which stands for `weight` transactions. */
+  add(crossing: readonly Sample[], weight: number, elapsedMs = gatherLimits.windowMs): void {
+    if (this.windows >= PERIOD_WINDOWS) {
       this.before = this.current();
       this.tallies = new Map();
       this.windows = 0;
@@ -57,7 +57,7 @@ export class UntaggedPrefixes {
       }
       for (const tally of tallies) tally.count += weight;
     }
-    this.windows++;
+    this.windows += elapsedMs / gatherLimits.windowMs;
     // Prefixes that occur only once must not keep a frequent one out.
     if (this.tallies.size < MAX_PREFIXES) return;
     for (const [prefix, { rows }] of this.tallies) if (rows.size === 1) this.tallies.delete(prefix);

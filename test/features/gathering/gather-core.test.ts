@@ -39,7 +39,7 @@ class Run {
       const nowMs = this.window * gatherLimits.windowMs;
       core.step({ kind: 'report', footprints: load(this.window) }, nowMs);
       const view = { topology: this.topology, isHealthy: (id: number) => !this.down.includes(id) };
-      if (core.step({ kind: 'window', view }, nowMs) === undefined) continue;
+      if (core.step({ kind: 'tick', elapsedMs: gatherLimits.windowMs, view }, nowMs) === undefined) continue;
       const effect = core.step({ kind: 'measured', slotBytes, heavy: this.heavy }, nowMs);
       if (effect?.kind !== 'start') continue;
       rounds.push(effect.moves);

@@ -105,3 +105,16 @@ void test('a script that computes its keys from a prefix costs as much as one th
     }
   }
 });
+
+void test('four busy keys without a tag are gathered and leased within five seconds', async () => {
+  const rig = await Rig.open({ nodes: 5, replicas: 3 });
+  const keys = ['a', 'b', 'c', 'd'];
+  const step: Step = () => [['EVAL', "for i = 1, 4 do redis.call('incr', KEYS[i]) end", 4, ...keys]];
+  const sets = (): number => new Set(keys.map((key) => rig.stage.replicasOf(key).toSorted().join())).size;
+  assert.ok(sets() > 1);
+  const untilMs = rig.stage.nowMs + 5_000;
+  while (sets() > 1 || (await leasesOf(rig)).every((count) => count === 0)) {
+    assert.ok(rig.stage.nowMs < untilMs, 'the keys are not under one lease yet');
+    await play(rig, step, 5, 10);
+  }
+});
