@@ -28,13 +28,25 @@ function fileLimit(): number {
   return (knownFileLimit ??= readFileLimit());
 }
 
-/** Whether an accepted connection must be closed because its descriptor is one of the last. */
-export function takesKeptDescriptor(socket: Socket): boolean {
+/** Reads node:net's private handle. The result is negative if the socket is closed or has no descriptor, as on Windows. */
+export function descriptorOf(socket: Socket): number {
   const { _handle: handle } = socket as unknown as { readonly _handle?: { readonly fd?: number } | null };
-  return (handle?.fd ?? -1) >= fileLimit() - Math.min(KEPT_DESCRIPTORS, fileLimit() / 8);
+  return handle?.fd ?? -1;
+}
+
+/** Whether an accepted connection must be closed because its descriptor is one of the last. */
+export function isKeptDescriptor(descriptor: number): boolean {
+  return descriptor >= fileLimit() - Math.min(KEPT_DESCRIPTORS, fileLimit() / 8);
 }
 
 export const NO_DESCRIPTORS = 'the process has almost no file descriptors left: raise ulimit -n';
+
+export interface HandshakeOptions {
+  readonly most?: number;
+  /** The number of threads that divide the listener's connections, and so its share of the descriptors. */
+  readonly threads?: number;
+  readonly onRefused?: (reason: string) => void;
+}
 
 /** The connections of one listener that are in their handshake. */
 export class Handshakes {
@@ -43,8 +55,8 @@ export class Handshakes {
   readonly #most: number;
   readonly #onRefused: (reason: string) => void;
 
-  constructor(server: Server, { most = Infinity, onRefused = (_reason: string): void => {} } = {}) {
-    this.#most = Math.min(most, Math.ceil(Math.min(fileLimit(), MAX_FILE_LIMIT) * HANDSHAKE_SHARE));
+  constructor(server: Server, { most = Infinity, threads = 1, onRefused = () => {} }: HandshakeOptions = {}) {
+    this.#most = Math.min(most, Math.ceil((Math.min(fileLimit(), MAX_FILE_LIMIT) * HANDSHAKE_SHARE) / threads));
     this.#onRefused = onRefused;
     server.on('connection', (socket) => this.#begin(socket));
   }
@@ -55,7 +67,7 @@ export class Handshakes {
   }
 
   #begin(socket: Socket): void {
-    const isRefused = takesKeptDescriptor(socket);
+    const isRefused = isKeptDescriptor(descriptorOf(socket));
     if (isRefused || this.#pending.size >= this.#most) {
       this.#onRefused(isRefused ? NO_DESCRIPTORS : 'too many connections are in their handshake; closed the oldest');
       const [oldest] = this.#pending;

@@ -232,11 +232,11 @@ export interface Connection {
   readonly unsentBytes: number;
   /**
    * Sends bytes[0, length); by default all. Returns true if the operating system has accepted all, and the caller may
-   * reuse the memory. Returns false if the memory belongs to the connection from now on, and `onDrain` will be called
-   * when everything is sent.
+   * reuse the memory. Returns false if the memory belongs to the connection until `onDrain`, which is called when
+   * everything is sent.
    */
   write(bytes: Uint8Array, length?: number): boolean;
-  /** Stop and resume reading, for backpressure. */
+  /** Stop and resume reading, for backpressure. What an I/O thread has been allowed to read still arrives. */
   pause(): void;
   resume(): void;
   /** Sends everything unsent, then closes. */
@@ -308,22 +308,24 @@ export interface TlsServerIdentity extends TlsIdentity {
   readonly asks?: 'always' | 'if-shown' | 'never';
 }
 
+export interface ListenOptions {
+  host: string;
+  port: number;
+  backlog: number;
+  /** Listens on this file instead of host and port; the address of its connections is `path:0`. */
+  file?: SocketFile;
+  /** The other shards of this machine listen here too, and each connection goes to one of them. */
+  isShared?: boolean;
+  /** After this many seconds of silence the peer is asked whether it is there; 0: never; default: 300. */
+  keepAliveSeconds?: number;
+  /** Uses TLS; connections are reported once the handshake is done. */
+  tls?: TlsServerIdentity;
+  onConnection(connection: Connection): ConnectionEvents;
+}
+
 export interface Network {
   /** Rejects with a message for the operator if the address cannot be bound. */
-  listen(options: {
-    host: string;
-    port: number;
-    backlog: number;
-    /** Listens on this file instead of host and port; the address of its connections is `path:0`. */
-    file?: SocketFile;
-    /** The other shards of this machine listen here too, and each connection goes to one of them. */
-    isShared?: boolean;
-    /** After this many seconds of silence the peer is asked whether it is there; 0: never; default: 300. */
-    keepAliveSeconds?: number;
-    /** Uses TLS; connections are reported once the handshake is done. */
-    tls?: TlsServerIdentity;
-    onConnection(connection: Connection): ConnectionEvents;
-  }): Promise<Listener>;
+  listen(options: ListenOptions): Promise<Listener>;
   connect(options: {
     host: string;
     port: number;
@@ -333,6 +335,14 @@ export interface Network {
     onOpen(connection: Connection): ConnectionEvents;
     onFail(error: Error): void;
   }): void;
+}
+
+/** Threads that read and write the sockets which their listeners accept (docs/design/io-threads.md). */
+export interface IoThreads extends Pick<Network, 'listen'> {
+  /** Without the main thread; at least 1. */
+  readonly count: number;
+  /** Resolves when the threads have carried out every `write`, `end` and `destroy` that has been passed to them. */
+  flush(): Promise<void>;
 }
 
 /** A request to the web console. */
@@ -361,6 +371,8 @@ export interface Env {
   readonly disk: Disk;
   readonly network: Network;
   readonly threads: Threads;
+  /** For the clients' connections. Without them, `network` serves these too. */
+  readonly ioThreads?: IoThreads | undefined;
   readonly log: Log;
   /** A simulated event loop has none, since its work takes no time. */
   readonly loop?: LoopWatch;

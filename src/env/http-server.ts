@@ -4,7 +4,8 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createHttpsServer, Server as HttpsServer } from 'node:https';
 import { TLSSocket } from 'node:tls';
 import type { HttpRequest, HttpResponse, Listener, TlsServerIdentity } from './env.ts';
-import { bindReason, plainAddress } from './network.ts';
+import { plainAddress } from './connection.ts';
+import { bindReason } from './network.ts';
 import { checkedContextOf, hasInvalidCertificate, describeCertificate, serverOptionsOf } from './tls.ts';
 import { Handshakes } from './accept-guard.ts';
 

@@ -1,7 +1,7 @@
 /** TLS behind `Network`: node:tls. Between nodes both sides have a certificate signed by the same authority. */
 
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
-import { isIP } from 'node:net';
+import { isIP, type ServerOpts } from 'node:net';
 import {
   connect,
   createSecureContext,
@@ -13,7 +13,7 @@ import {
   type TLSSocket,
 } from 'node:tls';
 import type { Connection, TlsServerIdentity, TlsIdentity } from './env.ts';
-import { HANDSHAKE_MS, Handshakes } from './accept-guard.ts';
+import { HANDSHAKE_MS, type HandshakeOptions, Handshakes } from './accept-guard.ts';
 
 /** Nodes have addresses that no certificate names: what counts is who signed it (as in Redis's bus). */
 const MIN_VERSION = 'TLSv1.2';
@@ -31,21 +31,25 @@ const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 const NS_CERT_TYPE = /06096086480186f8420101(?:0101ff)?04040302..(..)/g;
 const NS_SERVER = 0x40;
 
+export type TcpOptions = Pick<ServerOpts, 'noDelay' | 'keepAlive' | 'keepAliveInitialDelay'>;
+
 /** `onSocket` gets connections whose peer has shown a valid certificate, or need not show one; all others are closed. */
 export function createTlsServer(
   tls: TlsServerIdentity,
-  options: { readonly noDelay: boolean; readonly keepAlive: boolean; readonly keepAliveInitialDelay: number },
+  options: TcpOptions,
   onSocket: (socket: TLSSocket) => void,
-  onRefused: (reason: string) => void,
+  limits: HandshakeOptions,
 ): Server {
   const server = createServer({ ...serverOptionsOf(tls), ...options }, (socket) => {
     handshakes.done(socket);
     // Resets and similar errors are followed by `close`, which is all that matters.
     socket.on('error', () => {});
+    // A peer that closes its sending side may still wait for replies.
+    socket.allowHalfOpen = true;
     if (hasInvalidCertificate(socket)) socket.destroy();
     else onSocket(socket);
   });
-  const handshakes = new Handshakes(server, { onRefused });
+  const handshakes = new Handshakes(server, limits);
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   return server;
 }
