@@ -4,7 +4,7 @@
  * Invariants
  * - Bytes are sent in the order in which they were written.
  * - A chunk is sent only when everything up to its `sequence` is durable; sequences in the queue never decrease.
- * - A sealed chunk is not written to any more. Its buffer returns to the pool, or belongs to the connection.
+ * - A sealed chunk is not written to any more. Its buffer returns to the pool once the connection has sent it.
  * - The unsent bytes of a streamed reply count as sealed, although they take no memory. So the limits on output also
  *   bound the number of snapshots that clients hold.
  */

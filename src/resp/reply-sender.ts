@@ -33,7 +33,8 @@ export class ReplySender {
   readonly output: Output;
   /** How many of the last replies were QUEUED. */
   private queued = 0;
-  private isDraining = false;
+  /** The buffer that the connection keeps until it has drained. */
+  private draining: Buffer | undefined = undefined;
   /** Whether the streamed reply that is being sent waits for its next bytes. */
   private isLoading = false;
   bytesOut = 0;
@@ -49,6 +50,10 @@ export class ReplySender {
     this.host = host;
     this.output = new Output(host.pool);
     this.lastProgressSeconds = host.nowSeconds;
+  }
+
+  private get isDraining(): boolean {
+    return this.draining !== undefined;
   }
 
   get isAllSent(): boolean {
@@ -97,7 +102,8 @@ export class ReplySender {
   }
 
   onDrain(): void {
-    this.isDraining = false;
+    if (this.draining !== undefined) this.host.pool.give(this.draining);
+    this.draining = undefined;
     this.lastProgressSeconds = this.host.nowSeconds;
     if (!this.isEnded) this.host.hasOutput(this.session);
   }
@@ -215,7 +221,7 @@ export class ReplySender {
     this.host.stats.bytesOut += length;
     this.host.stats.writes++;
     const isTaken = this.connection.write(buffer, length);
-    if (!isTaken) this.isDraining = true;
+    if (!isTaken) this.draining = buffer;
     return isTaken;
   }
 }
