@@ -42,7 +42,7 @@ export function serverFields(server: Server, client?: Client): InfoFields {
     ['lru_clock', Math.floor(env.clock.wallMs() / 1000) & LRU_CLOCK_MASK],
     ['executable', machine.executable],
     ['config_file', config.path ?? ''],
-    ['io_threads_active', 0],
+    ['io_threads_active', Number(env.ioThreads !== undefined)],
   ];
 }
 
@@ -260,9 +260,9 @@ export function statFields(server: Server): InfoFields {
     ['dump_payload_sanitizations', server.stats.commands.callsOf('restore')],
     ['total_reads_processed', traffic.reads],
     ['total_writes_processed', traffic.writes],
-    // One thread serves all connections.
-    ['io_threaded_reads_processed', 0],
-    ['io_threaded_writes_processed', 0],
+    // If there are I/O threads, they serve all connections.
+    ['io_threaded_reads_processed', server.env.ioThreads === undefined ? 0 : traffic.reads],
+    ['io_threaded_writes_processed', server.env.ioThreads === undefined ? 0 : traffic.writes],
     ['client_limit_disconnections', traffic.closedByLimit],
     ['protocol_errors', traffic.protocolErrors],
   ];

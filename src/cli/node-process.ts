@@ -15,6 +15,7 @@ import { importAtStart } from '../node/start-import.ts';
 import { randomizeRowHash } from '../repl/register/row-records.ts';
 import type { Machine } from '../dispatch/machine.ts';
 import { warmUpLua } from '../dispatch/scripts/lua-warm-up.ts';
+import { startIoThreads } from './io-threads.ts';
 import type { Served } from './served.ts';
 import { boundClients } from './start-up.ts';
 
@@ -37,7 +38,7 @@ export interface NodeProcess extends Served {
 export async function startNodeProcess(options: NodeProcessOptions): Promise<NodeProcess> {
   const { config, log, version, machine } = options;
   tuneV8(planMemory(config, machine.memoryLimitBytes).budgetBytes);
-  const env = createNodeEnv({ log });
+  const env = { ...createNodeEnv({ log }), ioThreads: await startIoThreads(config, machine, log) };
   randomizeRowHash(env.random);
   warmUpLua(env.clock);
   env.disk.makeDirectory(config.get('dir'));

@@ -14,6 +14,9 @@ const MIB = 2 ** 20;
 /** Node.js itself, compiled code, the JavaScript heap, and the threads that flush and compact. */
 const RUNTIME_BYTES = 160 * MIB;
 
+/** An I/O thread's heap and code, its two rings, and the output that it holds for slow clients. */
+const IO_THREAD_BYTES = 32 * MIB;
+
 /** The default budget is half of the memory that the process may use, up to this. The rest serves as page cache. */
 const MAX_DEFAULT_BYTES = 1024 * MIB;
 
@@ -32,7 +35,7 @@ const MIN_SHARE_BYTES = 2 * MIB;
 export interface MemoryPlan {
   /** The sum of all parts. */
   readonly budgetBytes: number;
-  /** It includes the table that eviction keeps, if that is on. */
+  /** It includes the I/O threads, and the table that eviction keeps if that is on. */
   readonly runtimeBytes: number;
   /** The size of each of up to `MEMTABLES` memtables. */
   readonly memtableBytes: number;
@@ -53,8 +56,10 @@ export function planMemory(config: Config, limitBytes: number): MemoryPlan {
   const budget = config.get('memory-budget');
   const memtable = config.get('memtable-size');
   const blockCache = config.get('block-cache-size');
-  const runtimeBytes = RUNTIME_BYTES + (config.get('eviction') ? config.get('eviction-table-size') : 0);
-  const share = budget === 0 ? defaultShare(limitBytes) : shareOf({ budget, runtimeBytes, memtable, blockCache });
+  const threadBytes = IO_THREAD_BYTES * Math.min(config.get('io-threads') - 1, affordableIoThreads(config, limitBytes));
+  const runtimeBytes = RUNTIME_BYTES + tableBytesOf(config) + threadBytes;
+  const { spareBytes, shares } = spareOf(config, limitBytes);
+  const share = MIN_SHARE_BYTES + Math.floor((spareBytes - threadBytes) / shares);
   const memtableBytes = memtable || Math.min(MAX_MEMTABLE_BYTES, SHARES.memtable * share);
   const indexCacheBytes = SHARES.indexCache * share;
   const requestBytes = SHARES.requests * share;
@@ -72,18 +77,32 @@ export function planMemory(config: Config, limitBytes: number): MemoryPlan {
   };
 }
 
-function defaultShare(limitBytes: number): number {
-  const budget = Math.min(MAX_DEFAULT_BYTES, limitBytes / 2);
-  return Math.max(MIN_SHARE_BYTES, Math.floor((budget - RUNTIME_BYTES) / ALL_SHARES));
+/**
+ * Returns for how many I/O threads the budget has room. They take at most half of what it has above its minimum, so
+ * `io-threads` never makes a budget too small. Throws like `planMemory`.
+ */
+export function affordableIoThreads(config: Config, limitBytes: number): number {
+  return Math.floor(spareOf(config, limitBytes).spareBytes / 2 / IO_THREAD_BYTES);
 }
 
-/** The size of a share of what the overrides leave of the budget. An override of 0 is absent. */
-function shareOf(bytes: Record<'budget' | 'runtimeBytes' | 'memtable' | 'blockCache', number>): number {
-  const { budget, runtimeBytes, memtable, blockCache } = bytes;
-  const fixedBytes = runtimeBytes + MEMTABLES * memtable + blockCache;
+function tableBytesOf(config: Config): number {
+  return config.get('eviction') ? config.get('eviction-table-size') : 0;
+}
+
+/** Returns how far the budget exceeds its minimum, and the number of shares that divide it. An override of 0 is absent. */
+function spareOf(config: Config, limitBytes: number): { readonly spareBytes: number; readonly shares: number } {
+  const budget = config.get('memory-budget');
+  if (budget === 0) {
+    const spareBytes = Math.min(MAX_DEFAULT_BYTES, limitBytes / 2) - RUNTIME_BYTES - ALL_SHARES * MIN_SHARE_BYTES;
+    return { spareBytes: Math.max(0, spareBytes), shares: ALL_SHARES };
+  }
+  const memtable = config.get('memtable-size');
+  const blockCache = config.get('block-cache-size');
+  const tableBytes = tableBytesOf(config);
+  const fixedBytes = RUNTIME_BYTES + tableBytes + MEMTABLES * memtable + blockCache;
   let shares = ALL_SHARES;
   const overrides: string[] = [];
-  if (runtimeBytes > RUNTIME_BYTES) overrides.push('eviction-table-size');
+  if (tableBytes > 0) overrides.push('eviction-table-size');
   if (memtable > 0) {
     shares -= MEMTABLES * SHARES.memtable;
     overrides.push(`${MEMTABLES} memtables of memtable-size`);
@@ -93,7 +112,7 @@ function shareOf(bytes: Record<'budget' | 'runtimeBytes' | 'memtable' | 'blockCa
     overrides.push('block-cache-size');
   }
   const neededBytes = fixedBytes + shares * MIN_SHARE_BYTES;
-  if (budget >= neededBytes) return Math.floor((budget - fixedBytes) / shares);
+  if (budget >= neededBytes) return { spareBytes: budget - neededBytes, shares };
   const including = overrides.length === 0 ? '' : `, including ${overrides.join(' and ')}`;
   const message = `${budget} bytes are too few: a node needs at least ${Math.ceil(neededBytes / MIB)}mb${including}`;
   throw new ConfigError([{ place: 'memory-budget', message }]);

@@ -32,6 +32,7 @@ export const optionGroups: readonly OptionGroup[] = [
       'acl-pubsub-default',
       'acllog-max-len',
       'maxclients',
+      'io-threads',
       'timeout',
       'max-queue-wait',
       'tcp-backlog',

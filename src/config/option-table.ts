@@ -192,6 +192,13 @@ export const options = {
     summary:
       'milliseconds that a command may wait to start before it is refused; 0: an overloaded node slows its clients',
   }),
+  'io-threads': integer({
+    initial: 1,
+    min: 1,
+    max: 256,
+    change: 'start',
+    summary: "threads that serve clients, including the main thread; the others read and write the clients' sockets",
+  }),
   maxclients: integer({ initial: 10_000, min: 1, max: 2 ** 32 - 1, summary: 'maximum number of client connections' }),
   'protected-mode': yesNo({ initial: true, summary: 'serve only loopback clients while no password is set' }),
   requirepass: text({ initial: '', summary: 'password of the user "default"' }),

@@ -189,31 +189,28 @@ const redisCluster = withoutEffect('nodes assign slots and detect failures autom
   'slot-migration-max-failover-repl-bytes': size(0),
 });
 
-const machine = withoutEffect(
-  'the process uses one thread for clients and a few for the disk, at the default priority',
-  {
-    'always-show-logo': fixedNo,
-    'aof-rewrite-cpulist': fixedText,
-    'bgsave-cpulist': fixedText,
-    'bio-cpulist': fixedText,
-    'crash-log-enabled': yes,
-    'crash-memcheck-enabled': yes,
-    'disable-thp': fixedYes,
-    'dynamic-hz': yes,
-    'hide-user-data-from-log': no,
-    'ignore-warnings': text({ initial: '' }),
-    'io-threads': integer({ initial: 1, min: 1, max: 256, change: 'start' }),
-    'io-threads-do-reads': fixedNo,
-    lookahead: whole(16, 1, INT_MAX),
-    'oom-score-adj': choice({ initial: 'no', choices: ['no', 'yes', 'relative', 'absolute'] }),
-    'oom-score-adj-values': words<string>({ initial: '0 200 800', parse: oomScores, format: (values) => values }),
-    'prefetch-batch-max-size': whole(16, 0, 128),
-    'proc-title-template': text({ initial: '{title} {listen-addr} {server-mode}' }),
-    'server-cpulist': fixedText,
-    'set-proc-title': fixedYes,
-    'vset-force-single-threaded-execution': no,
-  },
-);
+const machine = withoutEffect('the process leaves its threads and its memory to the operating system', {
+  'always-show-logo': fixedNo,
+  'aof-rewrite-cpulist': fixedText,
+  'bgsave-cpulist': fixedText,
+  'bio-cpulist': fixedText,
+  'crash-log-enabled': yes,
+  'crash-memcheck-enabled': yes,
+  'disable-thp': fixedYes,
+  'dynamic-hz': yes,
+  'hide-user-data-from-log': no,
+  'ignore-warnings': text({ initial: '' }),
+  lookahead: whole(16, 1, INT_MAX),
+  'oom-score-adj': choice({ initial: 'no', choices: ['no', 'yes', 'relative', 'absolute'] }),
+  'oom-score-adj-values': words<string>({ initial: '0 200 800', parse: oomScores, format: (values) => values }),
+  'prefetch-batch-max-size': whole(16, 0, 128),
+  'proc-title-template': text({ initial: '{title} {listen-addr} {server-mode}' }),
+  'server-cpulist': fixedText,
+  'set-proc-title': fixedYes,
+  'vset-force-single-threaded-execution': no,
+});
+
+const ioThreads = withoutEffect('I/O threads always read as well as write', { 'io-threads-do-reads': fixedNo });
 
 const network = withoutEffect('connections use the defaults of the operating system', {
   'bind-source-addr': text({ initial: '' }),
@@ -333,6 +330,7 @@ export const redisOptions: Readonly<Record<string, Option<unknown>>> = {
   ...replication,
   ...redisCluster,
   ...machine,
+  ...ioThreads,
   ...network,
   ...watching,
   ...modules,

@@ -19,6 +19,11 @@ const SYNC_FILE_RANGE_WRITE = 2;
 const PROT_READ = 1;
 const MAP_SHARED = 1;
 const PR_SET_PDEATHSIG = 1;
+const F_DUPFD_CLOEXEC = 1030;
+const O_CLOEXEC = 0x8_0000;
+
+/** libuv never closes the descriptors of the standard streams, which are below this. */
+const FIRST_FREE_DESCRIPTOR = 3;
 
 /** A multiple of every page size that Linux uses. */
 const MAPPING_STEP_BYTES = 64 * 1024;
@@ -40,6 +45,12 @@ interface Koffi {
   errno(): number;
 }
 
+/** The two descriptors of a pipe. */
+export interface Pipe {
+  readonly readEnd: number;
+  readonly writeEnd: number;
+}
+
 export class Linux {
   readonly #koffi: Koffi;
   readonly #preadv2: Call;
@@ -50,6 +61,8 @@ export class Linux {
   readonly #munmap: Call;
   readonly #getPageSize: Call;
   readonly #prctl: Call;
+  readonly #fcntl: Call;
+  readonly #pipe2: Call;
   readonly #mallocTrim: Call | undefined;
   /** One `struct iovec`: an address and a length. */
   readonly #vector = new BigUint64Array(2);
@@ -66,6 +79,8 @@ export class Linux {
     this.#munmap = declare('int munmap(intptr_t, size_t)');
     this.#getPageSize = declare('int getpagesize()');
     this.#prctl = declare('int prctl(int, unsigned long, unsigned long, unsigned long, unsigned long)');
+    this.#fcntl = declare('int fcntl(int, int, long)');
+    this.#pipe2 = declare('int pipe2(void *, int)');
     try {
       this.#mallocTrim = declare('int malloc_trim(size_t)');
     } catch {
@@ -120,6 +135,18 @@ export class Linux {
   /** Makes the kernel kill this process as soon as its parent has ended. */
   dieWithParent(): void {
     this.#prctl(PR_SET_PDEATHSIG, constants.signals.SIGKILL, 0, 0, 0);
+  }
+
+  /** Returns a second descriptor of the same file, which child processes do not inherit, or -1 if none is free. */
+  duplicate(descriptor: number): number {
+    return this.#fcntl(descriptor, F_DUPFD_CLOEXEC, FIRST_FREE_DESCRIPTOR);
+  }
+
+  /** Child processes do not inherit the pipe. Throws if there are no descriptors for it. */
+  newPipe(): Pipe {
+    const ends = new Int32Array(new ArrayBuffer(8));
+    if (this.#pipe2(ends, O_CLOEXEC) !== 0) throw new Error(`cannot create a pipe: errno ${this.#koffi.errno()}`);
+    return { readEnd: ends[0] as number, writeEnd: ends[1] as number };
   }
 
   /** Returns the memory that malloc holds in its free lists to the operating system. */

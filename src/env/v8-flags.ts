@@ -84,13 +84,25 @@ function lowerHelperPriority(): void {
   }
 }
 
-let gc: (() => void) | undefined;
+type Collect = (options?: { readonly type: 'minor' }) => void;
 
-/** Runs a full garbage collection of this thread's heap, with the function that `node --expose-gc` would provide. */
-export function collectGarbage(): void {
+let gc: Collect | undefined;
+
+/** Returns the function that `node --expose-gc` would provide. */
+function collector(): Collect {
   if (gc === undefined) {
     setFlagsFromString('--expose-gc');
-    gc = runInNewContext('gc') as () => void;
+    gc = runInNewContext('gc') as Collect;
   }
-  gc();
+  return gc;
+}
+
+/** Runs a full garbage collection of this thread's heap. */
+export function collectGarbage(): void {
+  collector()();
+}
+
+/** Collects only the young generation, which takes as long as its few live objects do. */
+export function collectYoungGarbage(): void {
+  collector()({ type: 'minor' });
 }

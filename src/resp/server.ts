@@ -12,8 +12,8 @@ import {
   type ConnectionEvents,
   type Env,
   type Listener,
+  type ListenOptions,
   monotonicMs,
-  type Network,
 } from '../env/env.ts';
 import { Admission, NO_PEERS, type Peers } from './admission.ts';
 import { BufferPool } from './buffer-pool.ts';
@@ -42,7 +42,7 @@ const MAX_LINGERING = 64;
 export interface ServerOptions<Client> {
   /** Where the traffic is counted. */
   readonly stats?: ClientTraffic;
-  readonly env: Pick<Env, 'network' | 'clock' | 'timers' | 'jobs' | 'log'>;
+  readonly env: Pick<Env, 'network' | 'ioThreads' | 'clock' | 'timers' | 'jobs' | 'log'>;
   readonly port: CommandPort<Client>;
   readonly release: Release;
   readonly limits: SessionLimits;
@@ -100,12 +100,10 @@ export class RespServer<Client> implements SessionHost {
   }
 
   /** Port 0 takes any free port, which the listener reports. Rejects like `Network.listen`. */
-  async listen(
-    options: Omit<Parameters<Network['listen']>[0], 'onConnection'> & { readonly isShard?: boolean },
-  ): Promise<Listener> {
+  async listen(options: Omit<ListenOptions, 'onConnection'> & { readonly isShard?: boolean }): Promise<Listener> {
     const { isShard = false, ...where } = options;
     const portKind: PortKind = { isTls: where.tls !== undefined, isShard };
-    const listener = await this.env.network.listen({
+    const listener = await (this.env.ioThreads ?? this.env.network).listen({
       ...where,
       onConnection: (connection) => this.accept(connection, portKind),
     });
@@ -129,6 +127,7 @@ export class RespServer<Client> implements SessionHost {
         this.stops.push(() => cutOff.cancel());
       });
     }
+    if (this.env.ioThreads !== undefined) await this.env.ioThreads.flush();
     for (const stop of this.stops) stop();
   }
 

@@ -69,7 +69,7 @@ export function metricsOf(server: Server, loopDelay: LoopDelay): Metric[] {
     ...redisMetrics(redis, settings.databases),
     ...followMetrics(redis),
     single('redis_config_maxmemory', 'gauge', config.get('maxmemory')),
-    single('redis_config_io_threads', 'gauge', 1),
+    single('redis_config_io_threads', 'gauge', config.given('io-threads')),
     ...commandMetrics(server.stats.commands.all(), config.get('latency-tracking-info-percentiles')),
     ...slowlogMetrics(server.slowlog),
     longTickMetric(server.longTicks),

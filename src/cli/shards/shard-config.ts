@@ -8,6 +8,7 @@
  * bus, shard ports   the machine's   plus i
  * joins              `join`          the first shard
  * memory, maxmemory  an equal part   an equal part
+ * io-threads         an equal part   an equal part
  * ```
  */
 
@@ -26,6 +27,7 @@ const DIVIDED = [
   'maxmemory',
   'eviction-table-size',
   'compaction-rate-limit',
+  'io-threads',
 ] as const;
 
 /**
@@ -58,7 +60,7 @@ export function narrowToShard(
 ): void {
   const ports = firstPorts(config);
   const own = (port: number): number => (port === 0 ? 0 : port + index);
-  for (const name of DIVIDED) config.narrow(name, (bytes) => Math.ceil(bytes / count));
+  for (const name of DIVIDED) config.narrow(name, (amount) => Math.ceil(amount / count));
   for (const name of ['cluster-port', 'cluster-shard-port', 'cluster-shard-tls-port'] as const) {
     config.narrow(name, () => own(ports[name]));
   }
