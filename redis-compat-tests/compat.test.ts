@@ -2,13 +2,16 @@
  * Every case of `cases/` against a real redis-server and against Kvorum, in RESP2 and in RESP3. With
  * KVORUM_COMPAT_SELF=1 the subject is a second redis-server: what differs then is a fault of the case.
  * With KVORUM_TEST_NODES=3 it is a cluster of three nodes, and with KVORUM_LEASED_NODES=3 one under a lease.
- * With KVORUM_EMULATING_NODES=3 the nodes run with `emulate-standalone`.
+ * With KVORUM_EMULATING_NODES=3 the nodes run with `emulate-standalone`. KVORUM_COMPAT_FILES=A,B runs only these files.
  */
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 
+import { readCores } from '../src/env/cores.ts';
 import { needs } from '../test/support/programs.ts';
+import { RawClient } from '../test/support/raw-client.ts';
+import { IO_THREADS } from '../test/support/server-process.ts';
 import type { Case } from './harness/case-file.ts';
 import { loadCases } from './harness/load-cases.ts';
 import { describe as explain, Reset, runCase } from './harness/run-case.ts';
@@ -18,6 +21,7 @@ import { LeasedReset, needsRegisters } from './harness/leased-reset.ts';
 const SELF = process.env['KVORUM_COMPAT_SELF'] === '1';
 const LEASED_NODES = process.env['KVORUM_LEASED_NODES'];
 const EMULATING_NODES = process.env['KVORUM_EMULATING_NODES'];
+const FILES = process.env['KVORUM_COMPAT_FILES']?.split(',') ?? [undefined];
 const NODES = Number(LEASED_NODES ?? EMULATING_NODES ?? process.env['KVORUM_TEST_NODES'] ?? 1);
 
 function runsNow(entry: Case, protocol: 2 | 3): boolean {
@@ -25,6 +29,12 @@ function runsNow(entry: Case, protocol: 2 | 3): boolean {
   if (LEASED_NODES !== undefined && needsRegisters(entry)) return false;
   if (EMULATING_NODES !== undefined && (entry.oracle === 'cluster' || entry.needsOneNode)) return false;
   return entry.protocols.includes(protocol) && !(SELF && (entry.from !== undefined || entry.oracle === 'cluster'));
+}
+
+function casesOf(only: string | undefined): Map<string, Case[]> {
+  const files = loadCases(only);
+  assert.ok(files.size > 0, `there is no file of cases '${only}'`);
+  return files;
 }
 
 describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
@@ -41,7 +51,16 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
     await servers?.stop();
   });
 
-  for (const [file, cases] of loadCases()) {
+  // A single core gets none.
+  if (IO_THREADS > 1 && !SELF && readCores() >= 2)
+    test('the subject has I/O threads', async () => {
+      const client = await RawClient.connect({ port: servers.ports.subjects[0] as number });
+      const info = String(await client.call('INFO', 'server'));
+      await client.close();
+      assert.match(info, /io_threads_active:1/);
+    });
+
+  for (const [file, cases] of FILES.flatMap((only) => [...casesOf(only)])) {
     for (const protocol of [2, 3] as const) {
       test(`${file}, RESP${protocol}`, async (context) => {
         for (const entry of cases.filter((candidate) => runsNow(candidate, protocol)))

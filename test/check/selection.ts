@@ -5,7 +5,7 @@ import { changedAndShare, fixedSteps } from './ci.ts';
 import { inRunningOrder, usualSeconds } from './durations.ts';
 import { type History, readHistory } from './history.ts';
 import { ROOT, type Step, testFiles, testStep } from './steps.ts';
-import { SUITES } from './suites.ts';
+import { QUICK_WITH_IO_THREADS, SUITES } from './suites.ts';
 
 /** `npm test` runs these files although they are slow. They start first, and the fast files run beside them. */
 const ALWAYS_QUICK = [
@@ -17,6 +17,8 @@ const ALWAYS_QUICK = [
   'test/docs/commands.test',
   'test/engine/engine.test',
   'test/cluster/bus.test',
+  'test/env/accepted.test',
+  'test/cli/io-threads.test',
   'test/sim/sim.test',
   'test/sim/node/one-member.test',
   'test/sim/node/older-copy.test',
@@ -26,7 +28,7 @@ const ALWAYS_QUICK = [
 export function quickTests(): Step[] {
   const isFast = (step: Step): boolean =>
     usualSeconds(step) === 0 && step.lane !== 'simulated' && !ALWAYS_QUICK.includes(step.name);
-  return [...ALWAYS_QUICK.map((file) => testStep(file)), ...shortTests('').filter(isFast)];
+  return [...ALWAYS_QUICK.map((file) => testStep(file)), ...QUICK_WITH_IO_THREADS, ...shortTests('').filter(isFast)];
 }
 
 /** The test files whose path contains `text`, without their long tests. */

@@ -48,6 +48,31 @@ export const COMPAT_UNDER_A_LEASE: Step = {
   lane: 'alone',
 };
 
+function withIoThreads(file: string, env: Readonly<Record<string, string>> = {}, part = ''): Step {
+  const step = testStep(file, { KVORUM_TEST_IO_THREADS: '3', KVORUM_TEST_OVERWRITE_LOANS: '1', ...env });
+  return { ...step, name: `${file}${part} with I/O threads` };
+}
+
+/** The part of the suite `io-threads` that `npm test` runs. */
+export const QUICK_WITH_IO_THREADS: readonly Step[] = [
+  withIoThreads('test/resp/protocol-errors.test'),
+  withIoThreads('redis-compat-tests/compat.test', { KVORUM_COMPAT_FILES: 'protocol,pubsub-basic' }, ', two files'),
+];
+
+/** The other files that concern the clients' connections. */
+const SLOW_WITH_IO_THREADS = [
+  'redis-compat-tests/compat.test',
+  'test/clients/tls.test',
+  'test/clients/cluster-tls.test',
+  'test/cli/clients.test',
+  'test/cli/ports.test',
+  'test/cli/signals.test',
+  'test/env/descriptors.test',
+  'test/migration/psync/shapes.test',
+  'test/shards/handover.test',
+  'test/shards/settings.test',
+];
+
 const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });
 
 export const SUITES: Readonly<Record<string, Suite>> = {
@@ -71,6 +96,10 @@ export const SUITES: Readonly<Record<string, Suite>> = {
       onThreeNodes('test/keyspace/cells/used-collections.test', 'KVORUM_TEST_NODES'),
       onThreeNodes('test/clients/node-redis-search.test', 'KVORUM_SEARCH_NODES'),
     ],
+  },
+  'io-threads': {
+    about: 'the tests of the protocol, of TLS and of the ports, and the comparison with Redis, with io-threads 3',
+    steps: () => [...QUICK_WITH_IO_THREADS, ...SLOW_WITH_IO_THREADS.map((file) => withIoThreads(file))],
   },
   sim: program({
     about: 'the engine, transactions and whole nodes under simulated faults',
@@ -242,7 +271,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     about: 'a real cluster under everyday load, an operator and faults',
     path: 'test/soak/main',
     lane: 'alone',
-    runs: ['--minutes 10 --seed 1 --reshaping 0.8'],
+    runs: ['--minutes 10 --seed 1 --reshaping 0.8', '--minutes 3 --seed 2 --no-upgrade --io-threads 3'],
     needs: ['network namespaces', 'tar', 'git history'],
   }),
   coverage: program({

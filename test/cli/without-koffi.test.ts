@@ -15,6 +15,7 @@ const HIDE_KOFFI = `
 
 test('the log and INFO say when koffi did not load', async (context) => {
   const server = await startKvorum({
+    flags: ['--io-threads', '3'],
     nodeFlags: ['--import', `data:text/javascript,${encodeURIComponent(HIDE_KOFFI)}`],
   });
   context.after(() => server.stop());
@@ -26,4 +27,5 @@ test('the log and INFO say when koffi did not load', async (context) => {
   assert.match(info, /^koffi_loaded:0\r\nkoffi_error:Cannot find module 'koffi-is-missing'\r$/m);
   assert.equal((await server.stop()).code, 0);
   assert.match(server.output, /Cannot find module.*koffi did not load/);
+  assert.match(server.output, /koffi did not load.*using fewer threads than io-threads asks for/);
 });

@@ -22,7 +22,7 @@ test("the default is half of a container's limit, and never too small to start",
 });
 
 test('the parts add up to the budget, whatever is overridden', () => {
-  const overrides = ['', '--memtable-size 2mb', '--block-cache-size 40mb', '--eviction yes'];
+  const overrides = ['', '--memtable-size 2mb', '--block-cache-size 40mb', '--eviction yes', '--io-threads 256'];
   for (const budget of ['0', '256mb', '1gb', '64gb']) {
     for (const override of [...overrides, overrides.join(' ')]) {
       const { budgetBytes, memtableBytes, ...others } = planOf(`--memory-budget ${budget} ${override}`);
@@ -32,6 +32,14 @@ test('the parts add up to the budget, whatever is overridden', () => {
       if (!override.includes('block-cache')) assert.equal(unused, 0, `${budget} ${override}`);
     }
   }
+});
+
+test('I/O threads are paid from the budget, and never make it too small', () => {
+  const threadBytes = (flags: string): number => planOf(flags).runtimeBytes - planOf('').runtimeBytes;
+  assert.equal(threadBytes('--io-threads 3'), 64 * MIB);
+  assert.equal(Math.round(planOf('--io-threads 3').budgetBytes / MIB), 1024);
+  assert.equal(threadBytes('--io-threads 3 --memory-budget 280mb'), 32 * MIB);
+  assert.equal(threadBytes('--io-threads 3 --memory-budget 214mb'), 0);
 });
 
 test('overrides hold, and without a budget they may have any size', () => {

@@ -15,10 +15,11 @@ import type { Listener } from '../../src/env/env.ts';
 import { doubleText } from '../../src/commands/double-text.ts';
 import { defaultSessionLimits } from '../../src/resp/limits.ts';
 import { RespServer } from '../../src/resp/server.ts';
+import { startThreadPool } from '../support/io-threads.ts';
 import { needs } from '../support/programs.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { startRedis } from '../support/redis-process.ts';
-import type { ServerProcess } from '../support/server-process.ts';
+import { IO_THREADS, type ServerProcess } from '../support/server-process.ts';
 
 const { skip } = needs('redis-server 7.0');
 
@@ -48,7 +49,7 @@ before(async () => {
   redis = await startRedis();
   const log = { debug() {}, info() {}, warn() {}, error() {} };
   ours = new RespServer<object>({
-    env: createNodeEnv({ log }),
+    env: { ...createNodeEnv({ log }), ioThreads: IO_THREADS === 1 ? undefined : await startThreadPool(IO_THREADS - 1) },
     limits: defaultSessionLimits(),
     release: { beforeReplies() {}, durableSequence: () => 0, onDurable: () => () => {} },
     port: {

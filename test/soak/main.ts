@@ -15,6 +15,7 @@ const HELP = `npm run suite -- soak [options]
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
   --pace SHARE       divides the pauses of clients and chores (default: what the machine sustains)
   --no-upgrade       founds the cluster with this build, which leaves a short run more time for faults
+  --io-threads N     starts every machine with this value of io-threads (default 1)
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
 It needs root. The steps, the logs and a chart are left in .check/soak/SEED. The exit code is 1 after a violation.`;
 
@@ -27,10 +28,11 @@ const { values } = commandLine(
       reshaping: { type: 'string', default: '0.4' },
       pace: { type: 'string' },
       'no-upgrade': { type: 'boolean', default: false },
+      'io-threads': { type: 'string', default: '1' },
       plant: { type: 'string' },
     },
   },
-  ['minutes', 'seed', 'reshaping', 'pace'],
+  ['minutes', 'seed', 'reshaping', 'pace', 'io-threads'],
 );
 const pace = values.pace === undefined ? undefined : Number(values.pace);
 if (pace !== undefined && !(pace > 0)) refuse('--pace must be above 0');
@@ -51,7 +53,7 @@ async function soak(): Promise<number> {
     pace,
     upgrades: !values['no-upgrade'],
   };
-  const run = new Soak(new Site(timeline, installPackage(plant)), plan);
+  const run = new Soak(new Site(timeline, installPackage(plant), Number(values['io-threads'])), plan);
   const failure = await Promise.race([run.run(), timeline.violated]).then(
     () => undefined,
     (error: unknown) => (error instanceof Error ? error.stack : undefined) ?? String(error),

@@ -40,7 +40,7 @@ export class Site {
   private readonly flags: readonly string[];
   private made = 0;
 
-  constructor(timeline: Timeline, main: string) {
+  constructor(timeline: Timeline, main: string, ioThreads: number) {
     this.timeline = timeline;
     this.main = main;
     const [ca, cert, key] = [
@@ -49,7 +49,17 @@ export class Site {
       this.file('key', trusted.key),
     ];
     this.login = ['--cacert', ca, '--cert', cert, '--key', key, '--pass', PASSWORD];
-    this.flags = [...DIRECTIVES.split(/\s+/), '--tls-ca-cert-file', ca, '--tls-cert-file', cert, '--tls-key-file', key];
+    this.flags = [
+      ...DIRECTIVES.split(/\s+/),
+      '--io-threads',
+      String(ioThreads),
+      '--tls-ca-cert-file',
+      ca,
+      '--tls-cert-file',
+      cert,
+      '--tls-key-file',
+      key,
+    ];
   }
 
   /** This machine is never restarted after its upgrade, because that would hide a leak. */

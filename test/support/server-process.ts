@@ -211,10 +211,14 @@ function answersPing(host: string, port: number): Promise<boolean> {
 /** The server compiled next to this test. */
 export const KVORUM_MAIN = fileURLToPath(new URL('../../src/main.js', import.meta.url));
 
+/** With KVORUM_TEST_IO_THREADS=N, every Kvorum starts with `io-threads N`. */
+export const IO_THREADS = Number(process.env['KVORUM_TEST_IO_THREADS'] ?? 1);
+
 export function startKvorum(options: StartOptions = {}): Promise<ServerProcess> {
+  const threads = IO_THREADS === 1 ? [] : ['--io-threads', String(IO_THREADS)];
   return startServer(
     process.execPath,
     [...(options.nodeFlags ?? []), options.main ?? KVORUM_MAIN, ...(options.file === undefined ? [] : [options.file])],
-    options,
+    { ...options, flags: [...threads, ...(options.flags ?? [])] },
   );
 }
