@@ -70,7 +70,6 @@ const SLOW_WITH_IO_THREADS = [
   'test/env/descriptors.test',
   'test/migration/psync/shapes.test',
   'test/shards/handover.test',
-  'test/shards/settings.test',
 ];
 
 const npm = (script: string): Step => ({ name: `npm run ${script}`, lane: 'real', command: ['npm', 'run', script] });

@@ -5,16 +5,18 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { countIoThreads } from '../../src/cli/io-threads.ts';
 import { readCores } from '../../src/env/cores.ts';
 import { infoCounter } from '../support/counters.ts';
 import { freePort } from '../support/free-port.ts';
 import { expectLogErrorDuring } from '../support/log-errors.ts';
-import { startMachine } from '../support/machine-process.ts';
+import { freePorts, startMachine } from '../support/machine-process.ts';
 import { OVERWRITTEN_LOANS } from '../support/overwritten-loans.ts';
 import { encodeCommand, RawClient } from '../support/raw-client.ts';
 import { scratch } from '../support/scratch.ts';
 import { type ServerProcess, type StartOptions, startKvorum } from '../support/server-process.ts';
+import { trusted } from '../support/tls-identity.ts';
 import { until } from '../support/until.ts';
 
 const MIB = 2 ** 20;
@@ -153,12 +155,25 @@ describe('with io-threads', { skip: readCores() < 2 && 'a single core gets no I/
   });
 
   test('shards divide the threads, and serve the clients that their supervisor hands over', async (context) => {
-    const machine = await startMachine(2, { environment: OVERWRITTEN_LOANS, flags: ['--io-threads', '4'] });
+    const directory = scratch();
+    const [path, tlsPort] = [join(directory, 'socket'), await freePort()];
+    const flags = ['--io-threads', '4', '--unixsocket', path, '--tls-port', String(tlsPort)];
+    for (const [name, text] of Object.entries({ cert: trusted.cert, key: trusted.key, 'ca-cert': trusted.ca })) {
+      writeFileSync(join(directory, name), text);
+      flags.push(`--tls-${name}-file`, join(directory, name));
+    }
+    flags.push('--cluster-shard-tls-port', String(await freePorts(2)));
+    const machine = await startMachine(2, { environment: OVERWRITTEN_LOANS, flags });
     context.after(() => machine.stop());
     await until('it is ready', () => machine.output.includes('ready: redis-cli'));
-    for (let i = 1; i <= 4; i++) {
-      const client = await open(context, machine);
-      assert.deepEqual([await client.call('INCR', 'n'), await counter(client, 'io_threads_active')], [i, 1]);
+    const { host, port } = machine;
+    const tls = { ...trusted, host, port: tlsPort, checkServerIdentity: () => undefined };
+    const dials = [() => connect({ host, port }), () => connect({ path }), () => connectTls(tls)];
+    // Each shard gets one connection of each kind.
+    for (const [i, dial] of [...dials, ...dials].entries()) {
+      const client = new RawClient(dial(), 'text');
+      context.after(() => client.close());
+      assert.deepEqual([await client.call('INCR', 'n'), await counter(client, 'io_threads_active')], [i + 1, 1]);
       assert.deepEqual(await client.call('CONFIG', 'GET', 'io-threads'), ['io-threads', '4']);
     }
     assert.equal(machine.output.match(/"threads":1,.*I\/O threads read and write/g)?.length, 2);
