@@ -109,9 +109,9 @@ export class ForwardedChange implements DirectTask {
     this.single = request.isExec ? undefined : calls[0];
     this.deadlineMs = deadlineMs;
     this.tracked = tracked;
-    this.asked = new LearnerReply(deps.notChosen);
+    const toLearner = deps.forwarder.passed?.senderFor(tracked, request.learner, request.row);
+    this.asked = new LearnerReply(deps.notChosen, toLearner);
     this.asked.answer = answer;
-    this.asked.toLearner = deps.forwarder.passed?.senderFor(tracked, request.learner, request.row);
   }
 
   get learners(): readonly MemberId[] {

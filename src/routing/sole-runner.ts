@@ -79,9 +79,8 @@ export class SoleRunner implements SolePath, RowGuard {
     const { keyspace, machine, hooks } = deps.server;
     this.deps = deps;
     this.timeLimit = new TimeLimit(machine);
-    this.view = keyspace.newView();
+    this.view = keyspace.newView(this);
     this.view.long = new LongPaths(keyspace, new GivenRows(), this.timeLimit);
-    this.view.guard = this;
     this.together = hooks.use(USED_TOGETHER);
   }
 

@@ -112,16 +112,17 @@ export class DatabaseView {
   runs = 0;
   readonly uses = new RowUses();
   /** Set if the view reads the store of a cluster's member. It can then use no whole database. */
-  guard: RowGuard | undefined = undefined;
+  readonly guard: RowGuard | undefined;
 
   /** Set during `rowWithoutValue`. */
   private skipsValue = false;
 
   /** With a `source`, rows are read from there instead of from the store. */
-  constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource) {
+  constructor(keyspace: ViewedKeyspace, store: Store, source?: RowSource, guard?: RowGuard) {
     this.keyspace = keyspace;
     this.store = store;
     this.source = source;
+    this.guard = guard;
   }
 
   protected readonly saw = (sequence: number): void => {

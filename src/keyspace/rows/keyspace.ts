@@ -30,6 +30,7 @@ import type { Version } from '../versions/version.ts';
 import { LocalExpiry } from './local-expiry.ts';
 import type { PausedView } from './paused-view.ts';
 import { RowWriter } from './row-writer.ts';
+import type { RowGuard } from './database-view.ts';
 import { View } from './view.ts';
 import type { Row } from './row.ts';
 import { LinkedKeys } from '../linked/linked-keys.ts';
@@ -125,8 +126,8 @@ export class Keyspace {
     this.expiry = new LocalExpiry(this, options.state);
   }
 
-  newView(): View {
-    return new View(this, this.store);
+  newView(guard?: RowGuard): View {
+    return new View(this, this.store, undefined, guard);
   }
 
   /** Whether a command on so many keys is too long for one tick. */

@@ -165,13 +165,14 @@ export class LearnerReply {
   /** Sends bytes to the client's node, as the answer to the request that it is waiting on. */
   answer: Answer = NO_ANSWER;
   /** Set if the learner is another node than the client's. An early reply goes there, and the final answer still follows. */
-  toLearner: ((reply: Uint8Array) => void) | undefined = undefined;
+  private readonly toLearner: ((reply: Uint8Array) => void) | undefined;
   private readonly otherwise: NotChosen;
   private told: Version | undefined = undefined;
   private passed: Version | undefined = undefined;
 
-  constructor(otherwise: NotChosen) {
+  constructor(otherwise: NotChosen, toLearner?: (reply: Uint8Array) => void) {
     this.otherwise = otherwise;
+    this.toLearner = toLearner;
   }
 
   /** Whether an early reply was sent, in which case the client's node expects no further answer. */

@@ -86,9 +86,9 @@ export class HeldParcel implements RoundWork {
     if (typeof sender === 'function') this.sender = sender;
     else {
       this.tracked = sender.tracked;
-      this.sender = new LearnerReply(deps.coordinator.notChosen);
+      const toLearner = deps.forwarder.passed?.senderFor(sender.tracked, parcel.learner, parcel.row);
+      this.sender = new LearnerReply(deps.coordinator.notChosen, toLearner);
       this.sender.answer = sender.answer;
-      this.sender.toLearner = deps.forwarder.passed?.senderFor(sender.tracked, parcel.learner, parcel.row);
     }
   }
 
