@@ -154,6 +154,21 @@ export function drawCombination(seed: number, hasWrongClocks = false): Partial<S
   };
 }
 
+/**
+ * Three machines of two shards. A simulated shard has a host of its own and no supervisor. So these runs leave out what acts on a
+ * whole machine: replacing or removing it, a copy for each member, and commands that cover its shards.
+ */
+export function drawWithShards(seed: number): Partial<Swarm> {
+  const { episodes = [], companies = [], ...drawn } = drawCombination(seed);
+  const ofMachines: readonly EpisodeName[] = ['spread', 'shrink', 'lostDisk', 'twoLostDisks', 'missingVolume'];
+  return {
+    ...drawn,
+    shards: 2,
+    episodes: episodes.filter((name) => !ofMachines.includes(name)),
+    companies: companies.filter((name) => name !== 'one-server'),
+  };
+}
+
 export function hasDrawn(seed: number, wanted: Ingredient): boolean {
   if (hasLinkedCentres(seed)) return wanted === 'linked centres';
   const { companies = [], episodes = [] } = drawCombination(seed);

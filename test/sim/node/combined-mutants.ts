@@ -92,7 +92,7 @@ export const combinedMutants: Readonly<Record<string, CombinedMutant>> = {
   },
   expiresChangedKeys: {
     why: "a policy's TTL is given to an existing key that is changed",
-    file: 'routing/row-handler.js',
+    file: 'keyspace/state/row-policies.js',
     find: '!row.isNew',
     replace: '!row.replaced',
     needs: 'policies',

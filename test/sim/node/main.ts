@@ -6,7 +6,14 @@
 import { setImmediate } from 'node:timers/promises';
 import { SLOT_COUNT } from '../../../src/schema/slot.ts';
 import { runScene as runCentres } from '../link/scene.ts';
-import { drawCombination, drawLinkedCentres, hasDrawn, hasLinkedCentres, nodesOfCombination } from './combination.ts';
+import {
+  drawCombination,
+  drawWithShards,
+  drawLinkedCentres,
+  hasDrawn,
+  hasLinkedCentres,
+  nodesOfCombination,
+} from './combination.ts';
 import type { Ingredient } from './combined-mutants.ts';
 import type { Mutant } from './mutants.ts';
 import { drawPurges } from './purge-swarm.ts';
@@ -114,7 +121,7 @@ function oneCopy(seed: number, nodes: number): Partial<Swarm> {
 function sceneOf(seed: number, options: NodeRunOptions): SceneOptions {
   const { nodes = nodesOfCombination(seed) } = options;
   if (options.oneCopy === true) return { seed, nodes, swarm: oneCopy(seed, nodes) };
-  if (options.hasShards === true) return { seed, nodes, swarm: { ...drawCombination(seed), shards: 2, joins: false } };
+  if (options.hasShards === true) return { seed, nodes, swarm: drawWithShards(seed) };
   if (options.oneFailure === true) return { seed, nodes, swarm: drawOneFailure(seed, nodes, options.fault) };
   if (options.combined) return { seed, nodes, swarm: drawCombination(seed, options.clocks) };
   return options.purges ? { seed, nodes, swarm: drawPurges(seed, nodes) } : { seed, nodes };
