@@ -23,10 +23,22 @@ export class ClockMistakes {
   }
 
   start(): void {
+    const { wrongClocks } = this.world.swarm;
+    if (wrongClocks === undefined) return;
+    const firsts = this.groups().map(([first]) => first as Machine);
+    const count = wrongClocks === 'any' ? firsts.length : Math.floor((firsts.length - 1) / 2);
+    this.goOn(this.random.shuffle(firsts).slice(0, count));
+  }
+
+  /** Returns the nodes, grouped by the clock that they share as the shards of one machine. */
+  groups(): Machine[][] {
     const { machines, swarm } = this.world;
-    if (swarm.wrongClocks === undefined) return;
-    const count = swarm.wrongClocks === 'any' ? machines.length : Math.floor((machines.length - 1) / 2);
-    this.goOn(this.random.shuffle([...machines]).slice(0, count));
+    const { shards = 1 } = swarm;
+    return Array.from({ length: machines.length / shards }, (_, i) => machines.slice(i * shards, (i + 1) * shards));
+  }
+
+  groupOf(machine: Machine): Machine[] {
+    return this.groups().find((group) => group.includes(machine)) ?? [machine];
   }
 
   /** Returns a step whose logarithm is uniform, so that seconds are as likely as months. */
@@ -41,15 +53,20 @@ export class ClockMistakes {
     if (wrong.has(machine)) return () => {};
     world.note(`the clock of ${machine.name} is set wrong by ${ms} ms`);
     this.steps++;
-    wrong.add(machine);
-    machine.clock.jump(ms);
+    const group = this.groupOf(machine);
+    for (const each of group) {
+      wrong.add(each);
+      each.clock.jump(ms);
+    }
     // The last member of a cluster that shrinks may be this one.
     if (2 * wrong.size >= world.machines.length || world.swarm.episodes.includes('shrink'))
       this.outvotedUs = Math.min(this.outvotedUs, world.loop.nowUs);
     return () => {
       world.note(`the clock of ${machine.name} is corrected`);
-      wrong.delete(machine);
-      machine.clock.jump(-ms);
+      for (const each of group) {
+        wrong.delete(each);
+        each.clock.jump(-ms);
+      }
     };
   }
 

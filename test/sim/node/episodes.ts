@@ -305,8 +305,8 @@ export class Episodes {
     await this.recover('before the clocks disagree');
     for (const machine of machines) machine.end('killed');
     const correct = clocks.step(wrong, clocks.drawStepMs());
-    const others = this.random.shuffle(machines.filter((machine) => machine !== wrong));
-    for (const machine of [wrong, ...others.slice(0, (machines.length - 1) / 2)]) machine.start();
+    const others = this.random.shuffle(clocks.groups().filter((group) => !group.includes(wrong)));
+    for (const machine of [...clocks.groupOf(wrong), ...others.slice(0, others.length / 2).flat()]) machine.start();
     // A mistake in the background may correct the clock at any time.
     const mend = this.world.swarm.wrongClocks === undefined ? status.note('wrong clock', wrong) : undefined;
     await this.outlast();
