@@ -38,7 +38,8 @@ for (const shape of SHAPES) {
     await loop.advance(2_000);
     network.faults = { ...network.faults, jitterUs: ROUND_TRIP_MS * 250 };
     const total = (name: string): number =>
-      sum(machines.map(({ node }) => (node === undefined ? 0 : counterOf(clusterOf(node)?.coordinator.counts, name))));
+      sum(machines.map(({ node }) => (node === undefined ? 0 : counterOf(clusterOf(node)?.runner.metrics(), name))));
+    const allWrites = (): number => total('changes') + total('soleReplicaWrites');
 
     async function read(client: RigClient, ...words: (string | number)[]): Promise<unknown> {
       const start = rig.now;
@@ -49,7 +50,7 @@ for (const shape of SHAPES) {
 
     /** Returns the cost of a step. */
     async function play(step: Step): Promise<{ bytes: number; records: number; writes: number }> {
-      const [settles, changes] = [total('settles'), total('changes')];
+      const [settles, changes] = [total('settles'), allWrites()];
       const repeat = async (client: RigClient, me: number): Promise<void> => {
         for (let i = 0; i < STEPS; i++) await step(client, me, i);
       };
@@ -59,7 +60,7 @@ for (const shape of SHAPES) {
       return {
         bytes: work.bytesSent / steps,
         records: work.recordsRead / steps,
-        writes: (total('changes') - changes) / steps,
+        writes: (allWrites() - changes) / steps,
       };
     }
 
