@@ -23,7 +23,7 @@ import type { Held } from '../register/register-deps.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
 import type { CoordinatorReplica } from './coordinator-deps.ts';
 import { QUORUM_READ } from './read-message.ts';
-import { isPrompt } from '../../cluster/cluster-view.ts';
+import { isPrompt, worthWaitingMs } from '../../cluster/cluster-view.ts';
 
 type Reader = Pick<Read, 'elements' | 'done'>;
 
@@ -85,6 +85,7 @@ export class RowReads {
         replicas: (slot) => view.replicas(slot),
         rank: (members, changingMask) => this.ranking.rank(members, changingMask),
         hedgeAfterMs: (members) => this.ranking.hedgeAfterMs(members),
+        patienceMs: (members) => worthWaitingMs(view, members),
         isReference: isDelta,
       },
     });

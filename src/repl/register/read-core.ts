@@ -61,6 +61,8 @@ export interface ReadDeps<V> {
   rank(members: readonly MemberId[], changingMask: number): readonly MemberId[];
   /** How long to wait for these replicas before asking others too: about the 99th percentile of their latency. */
   hedgeAfterMs(members: readonly MemberId[]): number;
+  /** How long a write may take to reach these replicas, if nothing has failed. The default is no limit. */
+  patienceMs?(members: readonly MemberId[]): number;
   /** Whether the state only refers to stored elements. A read then prefers a version that this node has had. */
   isReference?(value: V | undefined): boolean;
 }
@@ -307,12 +309,15 @@ export class ReadCore<V> {
     work.dueMs = Math.min(work.dueMs, nowMs + this.waitMs(work));
   }
 
-  /** Only a replica asks others again. Any other reader gains nothing from those that have answered, however slow they are. */
+  /**
+   * Only a replica asks others again. It waits for a write in flight, so slow reads in the past must not prolong that. Any
+   * other reader gains nothing from the replicas that have answered, however slow they are.
+   */
   private waitMs({ phase, own, ranked, tally, awaited }: ReadWork<V>): number {
-    const asksAgain = phase === 'others' && own !== undefined;
-    return this.deps.hedgeAfterMs(
-      asksAgain ? ranked : ranked.filter((member) => (tally.bitOf(member) & awaited) !== 0),
-    );
+    const { deps } = this;
+    if (phase === 'others' && own !== undefined)
+      return Math.min(deps.hedgeAfterMs(ranked), deps.patienceMs?.(ranked) ?? Number.POSITIVE_INFINITY);
+    return deps.hedgeAfterMs(ranked.filter((member) => (tally.bitOf(member) & awaited) !== 0));
   }
 
   private wake(nowMs: number): void {
@@ -382,8 +387,9 @@ export class ReadCore<V> {
     } else if (work.phase !== 'backoff') {
       const hasQuorum = work.tally.isQuorum(work.seenMask);
       if (hasQuorum && work.phase === 'all') this.awaitOthers(work, nowMs);
-      if (hasQuorum && this.mayWait(work, nowMs)) this.askBehind(work);
-      else if (work.awaited === 0) this.conclude(work, nowMs);
+      const mayWait = hasQuorum && this.mayWait(work, nowMs);
+      if (mayWait) this.askBehind(work);
+      if (work.awaited === 0 && (!mayWait || awaitsOnlyMove(work))) this.conclude(work, nowMs);
     }
   }
 
@@ -492,6 +498,15 @@ export class ReadCore<V> {
     this.attempts.delete(work.attempt);
     this.emit(effect);
   }
+}
+
+/** Whether only the new replicas of a move lack a version. No write need be in flight then, and the move may take long. */
+function awaitsOnlyMove<V>({ reported, tally, least }: ReadWork<V>): boolean {
+  const incoming = ~tally.currentMask;
+  return reported.some(
+    ({ version, mask }) =>
+      !tally.isQuorum(mask) && tally.isQuorum(mask | incoming) && compareVersions(version, least) >= 0,
+  );
 }
 
 function reportOf<V>({ reported }: ReadWork<V>, version: Version): Reported<V> | undefined {

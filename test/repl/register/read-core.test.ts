@@ -15,6 +15,7 @@ class Script {
   replicas: Replicas;
   nowMs = 0;
   hedgeAfterMs: (members: readonly number[]) => number = () => HEDGE_MS;
+  patienceMs = Number.POSITIVE_INFINITY;
   private attempt = 0;
 
   constructor(replicas: Replicas, maxReads?: number) {
@@ -24,6 +25,7 @@ class Script {
         replicas: () => this.replicas,
         rank: (members) => members,
         hedgeAfterMs: (members) => this.hedgeAfterMs(members),
+        patienceMs: () => this.patienceMs,
         isReference: (value) => value === 'reference',
       },
       tickMs: 1,
@@ -243,4 +245,27 @@ void test('a read that was refused at the end of a move starts over without the 
   assert.ok(script.nowMs < HEDGE_MS, `it waited ${script.nowMs} ms`);
   script.held(1, 5, 'v');
   assert.match(script.held(2, 5).join(), /done/);
+});
+
+/** Answers every request with its replica's stamp until the read is settled. */
+function untilSettled(script: Script, stamps: readonly number[]): void {
+  const effects = script.start(1, 5_000, 0);
+  for (let effect = effects.shift(); effect !== 'settle'; effect = effects.shift()) {
+    const from = Number(effect?.split('>')[1]);
+    effects.push(...(effect === undefined ? script.wake() : script.held(from, stamps[from] as number, 'v')));
+  }
+}
+
+void test('a read does not wait for the new replicas of a move to get the row', () => {
+  const script = new Script({ current: [0, 1, 2], incoming: [2, 3, 4] });
+  untilSettled(script, [5, 5, 5, 0, 0]);
+  assert.equal(script.nowMs, 0);
+});
+
+void test('slow reads in the past do not prolong the wait for a write in flight', () => {
+  const script = new Script(THREE);
+  script.hedgeAfterMs = () => 250;
+  script.patienceMs = 25;
+  untilSettled(script, [5, 6, 5]);
+  assert.ok(script.nowMs <= 100, `it waited ${script.nowMs} ms`);
 });
