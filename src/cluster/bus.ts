@@ -46,7 +46,7 @@ import { ListeningClock, ROUND_MS } from './bus-silence.ts';
 import { type CapabilitySet, type Feature, OWN_CAPABILITIES } from '../schema/capabilities.ts';
 import { FrameWriter, messageType, type Message } from './frame.ts';
 import { INSTANCE_BYTES, newInstance, type HelloPeer, type HelloSelf, type Refusal, type Secrets } from './hello.ts';
-import type { LogProgress } from './log-timing.ts';
+import type { DiskProgress } from './disk-timing.ts';
 import { PeerDelays } from './peer-delays.ts';
 import type { NodeName } from './swim-message.ts';
 import { Emitter } from '../util/emitter.ts';
@@ -90,8 +90,8 @@ export interface BusOptions {
   epoch?(): number;
   /** Whether each key has enough replicas for a majority without one of them. The default is false. */
   hasSpareReplica?(): boolean;
-  /** This node's write-ahead log. If it is much slower than those of the peers, this node is late. */
-  readonly log?: LogProgress;
+  /** This node's disk. If it is much slower than those of the peers, this node is late. */
+  readonly disk?: DiskProgress;
   /** Called when another running process has this node's identity, because a data directory was copied. */
   onDuplicate?(duplicate: DuplicateNode): void;
   /** Called right before a tick's frames are written. Answers given during the call are sent in those frames. */
@@ -178,7 +178,7 @@ export class Bus {
       self: identity,
       timers: env.timers,
       peers: this.peers,
-      log: options.log,
+      disk: options.disk,
       nowMs: () => this.clockMs(),
       spareNodes: () => this.spareNodes(),
     });
@@ -492,7 +492,7 @@ export class Bus {
   private flushAll(): void {
     if (this.life.isOver) return;
     this.options.beforeFlush();
-    if (this.delays.isLogAwaited && this.options.hasSpareReplica?.() === true) this.delays.watch();
+    if (this.delays.isDiskAwaited && this.options.hasSpareReplica?.() === true) this.delays.watch();
     for (const run of this.flushListeners) run();
     this.updateCluster();
     this.tick();

@@ -4,7 +4,7 @@
  *
  * Invariants, which keep overload and this node's own trouble from starting a storm of hedges:
  * - A peer becomes late only if another one has answered promptly in the same time.
- * - This node calls itself late for its log only if the logs of most peers are prompt.
+ * - This node calls itself late for its disk only if the disks of most peers are prompt.
  * - Late and unhealthy nodes together are a minority, if any node is late.
  * - Time in which this node did not listen is not held against a peer.
  */
@@ -12,7 +12,7 @@
 import { Lifetime } from '../background/lifetime.ts';
 import type { Timer, Timers } from '../env/env.ts';
 import { Emitter } from '../util/emitter.ts';
-import { type LogProgress, LogTiming } from './log-timing.ts';
+import { type DiskProgress, DiskTiming } from './disk-timing.ts';
 import { PeerTiming } from './peer-timing.ts';
 import type { PingNews } from './ping-news.ts';
 import type { NodeName } from './swim-message.ts';
@@ -36,14 +36,14 @@ const LATE_PING_MS = 20;
 /** How many other peers are pinged for comparison with a suspect one. */
 const COMPARED_PEERS = 2;
 
-/** What a peer has said about its log counts for this long, plus the patience with it. */
-const LOG_NEWS_MS = LATE_PING_MS;
+/** What a peer has said about its disk counts for this long, plus the patience with it. */
+const DISK_NEWS_MS = LATE_PING_MS;
 
 /** If this many peers find this node late, it takes their word over its own measurements of them. */
 const CONVINCING_PEERS = 2;
 
 const UNMEASURED = new PeerTiming();
-const NO_LOG: LogProgress = { lastSequence: 0, durableSequence: 0, isLogBlocked: false };
+const NO_DISK: DiskProgress = { lastSequence: 0, durableSequence: 0, isLogBlocked: false, oldestRead: undefined };
 
 export interface TimedPeer {
   readonly name: NodeName;
@@ -52,7 +52,7 @@ export interface TimedPeer {
   readonly isHealthy: boolean;
   /** Sends a PING that `timing` times, unless one is in flight. */
   pingTimed(): void;
-  /** Sends a heartbeat, which tells the peer what this node thinks of it and of its own log. */
+  /** Sends a heartbeat, which tells the peer what this node thinks of it and of its own disk. */
   beat(): void;
   /** Finds out whether it is only the link that has failed (bus-detours.ts). */
   seekDetour(): void;
@@ -62,7 +62,7 @@ export interface PeerDelaysOptions {
   readonly self: NodeName;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly peers: ReadonlyMap<NodeName, TimedPeer>;
-  readonly log?: LogProgress | undefined;
+  readonly disk?: DiskProgress | undefined;
   nowMs(): number;
   /** Returns how many more nodes the cluster can do without, beyond the unhealthy ones. */
   spareNodes(): number;
@@ -74,7 +74,7 @@ export class PeerDelays {
   /** How often a peer has become late. */
   alarms = 0;
   private readonly options: PeerDelaysOptions;
-  private readonly log: LogTiming;
+  private readonly disk: DiskTiming;
   private late: readonly NodeName[] = [];
   private behind: readonly NodeName[] = [];
   private timer: Timer | undefined = undefined;
@@ -86,7 +86,7 @@ export class PeerDelays {
 
   constructor(options: PeerDelaysOptions) {
     this.options = options;
-    this.log = new LogTiming(options.log ?? NO_LOG);
+    this.disk = new DiskTiming(options.disk ?? NO_DISK);
   }
 
   get lateNodes(): number {
@@ -102,27 +102,27 @@ export class PeerDelays {
   isOnlyBehind(name: NodeName): boolean {
     if (!this.behind.includes(name)) return false;
     const timing = this.connected().find((peer) => peer.name === name)?.timing;
-    return timing !== undefined && !timing.isAccused && !timing.news.isLogLagging;
+    return timing !== undefined && !timing.isAccused && !timing.news.isDiskLagging;
   }
 
   /** Whether this node is late, and its log holds up a write right now. */
   get isLogStuck(): boolean {
-    return this.isLate(this.options.self) && this.log.isStuck(this.options.nowMs());
+    return this.isLate(this.options.self) && this.disk.isStuck(this.options.nowMs());
   }
 
-  /** Whether any write waits for this node's log. */
-  get isLogAwaited(): boolean {
-    return this.log.isAwaited;
+  /** Whether any write or read waits for this node's disk. */
+  get isDiskAwaited(): boolean {
+    return this.disk.isAwaited;
   }
 
   /** Returns what this node tells a peer in a PING, or in the answer to one. */
   newsFor({ name, timing, isHealthy }: TimedPeer): PingNews {
-    // A peer knows about its own log. Repeating its word would keep it late after its log has recovered.
+    // A peer knows about its own disk. Repeating its word would keep it late after its disk has recovered.
     const isListed = this.isLate(name) && (timing.isAccused || this.behind.includes(name));
     return {
       findsUsLate: isHealthy ? isListed : timing.isAccused,
-      isLogLagging: this.log.isLagging,
-      logStalledMs: this.log.report(this.options.nowMs()),
+      isDiskLagging: this.disk.isLagging,
+      diskStalledMs: this.disk.report(this.options.nowMs()),
     };
   }
 
@@ -145,7 +145,7 @@ export class PeerDelays {
     this.choose();
   }
 
-  /** Called when a peer has begun to owe an answer or has named a late node, or when a write waits for the log. */
+  /** Called when a peer has begun to owe an answer or has named a late node, or when something waits for the disk. */
   watch(): void {
     if (this.timer !== undefined || this.life.isOver) return;
     this.checkedMs = this.options.nowMs();
@@ -167,14 +167,14 @@ export class PeerDelays {
     const nowMs = this.firedMs;
     const listenedMs = Math.min(nowMs - this.checkedMs, MAX_LISTENED_MS);
     this.noteStall(nowMs - this.checkedMs - listenedMs, nowMs);
-    this.checkLog(listenedMs, nowMs);
-    let isAwaiting = this.log.isAwaited || this.log.isSuspect;
-    let isAnyAccused = this.late.length > 0 || this.log.isLagging;
+    this.checkDisk(listenedMs, nowMs);
+    let isAwaiting = this.disk.isAwaited || this.disk.isSuspect;
+    let isAnyAccused = this.late.length > 0 || this.disk.isLagging;
     for (const peer of this.options.peers.values()) {
       if (!peer.isUp || !peer.isHealthy) continue;
       const { timing } = peer;
       timing.age(listenedMs, nowMs, this.strainMs);
-      const isSlow = timing.isAccused || timing.news.isLogLagging;
+      const isSlow = timing.isAccused || timing.news.isDiskLagging;
       if (timing.needsPing || (isSlow && nowMs - timing.sinceMs >= LATE_PING_MS)) peer.pingTimed();
       if (timing.isSuspect) peer.seekDetour();
       if (timing.isSuspect && !timing.isAccused) this.compare(peer, nowMs);
@@ -192,24 +192,24 @@ export class PeerDelays {
     this.strainedMs = nowMs;
   }
 
-  private checkLog(listenedMs: number, nowMs: number): void {
-    const { log } = this;
-    const wasLagging = log.isLagging;
-    log.age(listenedMs, nowMs);
-    if (log.isSuspect) {
+  private checkDisk(listenedMs: number, nowMs: number): void {
+    const { disk } = this;
+    const wasLagging = disk.isLagging;
+    disk.age(listenedMs, nowMs);
+    if (disk.isSuspect) {
       const reports: number[] = [];
       let nearestMs = Number.POSITIVE_INFINITY;
       for (const peer of this.connected()) {
         const { news, newsAtMs, patienceMs, rttMs } = peer.timing;
         nearestMs = Math.min(nearestMs, rttMs);
-        if (nowMs - newsAtMs >= LOG_NEWS_MS) peer.pingTimed();
-        if (news.logStalledMs !== undefined && nowMs - newsAtMs < LOG_NEWS_MS + patienceMs)
-          reports.push(news.logStalledMs);
+        if (nowMs - newsAtMs >= DISK_NEWS_MS) peer.pingTimed();
+        if (news.diskStalledMs !== undefined && nowMs - newsAtMs < DISK_NEWS_MS + patienceMs)
+          reports.push(news.diskStalledMs);
       }
-      log.compare(reports, nearestMs, nowMs);
+      disk.compare(reports, nearestMs, nowMs);
     }
-    if (log.isLagging === wasLagging) return;
-    if (log.isLagging) this.alarms++;
+    if (disk.isLagging === wasLagging) return;
+    if (disk.isLagging) this.alarms++;
     for (const peer of this.connected()) peer.beat();
   }
 
@@ -232,15 +232,15 @@ export class PeerDelays {
   choose(): void {
     const { self, spareNodes } = this.options;
     const peers = this.connected();
-    const accused = peers.filter(({ timing }) => timing.isAccused || timing.news.isLogLagging);
+    const accused = peers.filter(({ timing }) => timing.isAccused || timing.news.isDiskLagging);
     const rankOf = ({ timing, name }: TimedPeer): number =>
-      4 * Number(timing.isSlow) + 2 * Number(timing.news.isLogLagging) + Number(this.isLate(name));
+      4 * Number(timing.isSlow) + 2 * Number(timing.news.isDiskLagging) + Number(this.isLate(name));
     const slow = accused.sort((a, b) => rankOf(b) - rankOf(a)).map(({ name }) => name);
     const accusers = peers.filter(({ timing }) => timing.news.findsUsLate);
     // A node with a slow network finds healthy peers late. If it named as many as can be spared beside itself, all
     // replicas of a key could think themselves late, and each would leave the key to the others.
     if (accusers.length >= CONVINCING_PEERS) slow.unshift(self);
-    else if (this.log.isLagging || accusers.some(({ timing }) => !timing.isAccused)) slow.push(self);
+    else if (this.disk.isLagging || accusers.some(({ timing }) => !timing.isAccused)) slow.push(self);
     // Nodes that are catching up come first, because they cannot replace a slow node.
     const names = [...new Set([...this.behind, ...slow])];
     const before = this.late;

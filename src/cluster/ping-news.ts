@@ -3,8 +3,8 @@
  * ignore this one.
  *
  * ```
- * u8 flags    1: the receiver is late; 2: the sender's log is lagging
- * u16 ms      the time that the sender's log has lost recently; absent if the log is idle
+ * u8 flags    1: the receiver is late; 2: the sender's disk is lagging
+ * u16 ms      the time that the sender's disk has lost recently; absent if the disk is idle
  * ```
  *
  * The payload is empty if it would be a single zero.
@@ -13,19 +13,19 @@
 import { EMPTY } from '../util/bytes.ts';
 
 const YOU_ARE_LATE = 1;
-const MY_LOG_LAGS = 2;
+const MY_DISK_LAGS = 2;
 
 export interface PingNews {
   readonly findsUsLate: boolean;
-  readonly isLogLagging: boolean;
-  readonly logStalledMs: number | undefined;
+  readonly isDiskLagging: boolean;
+  readonly diskStalledMs: number | undefined;
 }
 
-export const NO_NEWS: PingNews = { findsUsLate: false, isLogLagging: false, logStalledMs: undefined };
+export const NO_NEWS: PingNews = { findsUsLate: false, isDiskLagging: false, diskStalledMs: undefined };
 
-export function encodePingNews({ findsUsLate, isLogLagging, logStalledMs }: PingNews): Uint8Array {
-  const flags = (findsUsLate ? YOU_ARE_LATE : 0) | (isLogLagging ? MY_LOG_LAGS : 0);
-  if (logStalledMs !== undefined) return Uint8Array.of(flags, logStalledMs >> 8, logStalledMs & 0xff);
+export function encodePingNews({ findsUsLate, isDiskLagging, diskStalledMs }: PingNews): Uint8Array {
+  const flags = (findsUsLate ? YOU_ARE_LATE : 0) | (isDiskLagging ? MY_DISK_LAGS : 0);
+  if (diskStalledMs !== undefined) return Uint8Array.of(flags, diskStalledMs >> 8, diskStalledMs & 0xff);
   return flags === 0 ? EMPTY : Uint8Array.of(flags);
 }
 
@@ -33,7 +33,7 @@ export function decodePingNews(payload: Uint8Array): PingNews {
   const [flags = 0, high, low] = payload;
   return {
     findsUsLate: (flags & YOU_ARE_LATE) !== 0,
-    isLogLagging: (flags & MY_LOG_LAGS) !== 0,
-    logStalledMs: high === undefined || low === undefined ? undefined : (high << 8) | low,
+    isDiskLagging: (flags & MY_DISK_LAGS) !== 0,
+    diskStalledMs: high === undefined || low === undefined ? undefined : (high << 8) | low,
   };
 }

@@ -261,6 +261,11 @@ export class Engine implements Store {
     return this.#wal.durableSequence;
   }
 
+  /** Identifies the lookup's or cursor's read that has been at the device for the longest, if there is one. */
+  get oldestRead(): number | undefined {
+    return this.#tree.cache.oldestRead;
+  }
+
   /** Whether writes are refused until an overdue fsync of the WAL ends. */
   get isLogBlocked(): boolean {
     return this.#wal.isLate;

@@ -80,7 +80,10 @@ export class NodeCluster {
       features: () => this.keeper.topology?.features ?? [],
       epoch: () => this.keeper.epoch,
       hasSpareReplica: () => (this.keeper.topology?.replicas ?? 0) >= 3,
-      log: {
+      disk: {
+        get oldestRead() {
+          return engine.oldestRead;
+        },
         get lastSequence() {
           return engine.lastSequence;
         },

@@ -65,9 +65,9 @@ void test('a node that several peers find late counts itself first, so that the 
   assert.deepEqual(late(), ['self', 'a']);
 });
 
-void test('a peer whose log lags is late, and is not told so in return', () => {
+void test('a peer whose disk lags is late, and is not told so in return', () => {
   const { delays, told, timingOf, late } = fiveNodes();
-  timingOf('c').news = { ...NO_NEWS, isLogLagging: true };
+  timingOf('c').news = { ...NO_NEWS, isDiskLagging: true };
   delays.choose();
   assert.deepEqual([late(), told.get('c')], [['c'], false]);
 });

@@ -104,6 +104,10 @@ export class TableCache {
     return this.#files.count;
   }
 
+  get oldestRead(): number | undefined {
+    return this.#files.oldestRead;
+  }
+
   /** The number of loads in the background. */
   get loadCount(): number {
     return this.#loading.size;

@@ -20,6 +20,9 @@ export class OpenFiles {
   /** In the order of their last use, once half of the allowed files are open. */
   readonly #files = new Map<Table, LookupFile>();
   #reading = 0;
+  /** The numbers of the reads that the device has been asked for, oldest first. */
+  readonly #atDevice = new Set<number>();
+  #lastRead = 0;
   /** Reads that wait until another one has ended, oldest first. */
   readonly #waiting = new Set<() => void>();
 
@@ -31,6 +34,10 @@ export class OpenFiles {
 
   get count(): number {
     return this.#files.size;
+  }
+
+  get oldestRead(): number | undefined {
+    return this.#atDevice.size === 0 ? undefined : this.#atDevice.values().next().value;
   }
 
   offersReadCached(table: Table): boolean {
@@ -50,6 +57,8 @@ export class OpenFiles {
   async read(table: Table, target: Uint8Array, position: number): Promise<number> {
     if (this.#reading < MAX_DEVICE_READS) this.#reading++;
     else await new Promise<void>((resolve) => this.#waiting.add(resolve));
+    const number = ++this.#lastRead;
+    this.#atDevice.add(number);
     try {
       const file = this.#openNow(table);
       if (file === undefined) return await this.#openAndRead(table, target, position);
@@ -57,6 +66,7 @@ export class OpenFiles {
       if (target.length <= MAX_BYTES_NOW) file.prefetch?.(position, target.length);
       return await file.read(target, position);
     } finally {
+      this.#atDevice.delete(number);
       // The next read takes over the place of this one.
       const [next] = this.#waiting;
       if (next === undefined) this.#reading--;
