@@ -42,10 +42,11 @@ const HEALTH_CHECK_MS = 50;
 
 /**
  * A replica that has answered no part during so many checks is left behind, if the upload waits for nobody else. It must then
- * fetch the whole value, so even a late one gets the time of a garbage collection.
+ * fetch the whole value, so even a late one gets the time of a garbage collection. So does one that owes only the answer to the
+ * last part: it loses nothing, because it can install the value while its fsync is still running.
  */
 const SILENT_CHECKS = 20;
-const SILENT_CHECKS_IF_LATE = 2;
+const FEW_SILENT_CHECKS = 2;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
@@ -72,6 +73,7 @@ interface Target {
   readonly member: MemberId;
   /** The bytes of the parts that this replica has not answered yet. Each counts as at least half a full part. */
   unanswered: number;
+  unansweredParts: number;
   /** The health checks that have found parts unanswered, since its last answer. */
   silentChecks: number;
   hasFailed: boolean;
@@ -117,7 +119,13 @@ class UploadRun {
     this.name = name;
     this.epoch = view.topology?.epoch ?? 0;
     this.tally = tallyOf(view.replicas(slotOfRow(name.row)));
-    this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, silentChecks: 0, hasFailed: false }));
+    this.targets = this.tally.members.map((member) => ({
+      member,
+      unanswered: 0,
+      unansweredParts: 0,
+      silentChecks: 0,
+      hasFailed: false,
+    }));
   }
 
   async send({ state, scan, cells }: UploadedValue, onPart: () => void): Promise<Uint8Array | undefined> {
@@ -194,8 +202,10 @@ class UploadRun {
   /** Counts `weight` as unanswered by the replica, until the returned function is called. */
   private expectAnswer(target: Target, weight: number): (isStored: boolean) => void {
     target.unanswered += weight;
+    target.unansweredParts++;
     return (isStored) => {
       target.unanswered -= weight;
+      target.unansweredParts--;
       target.silentChecks = 0;
       if (!isStored) target.hasFailed = true;
       this.wake();
@@ -223,9 +233,10 @@ class UploadRun {
       }
       const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
-      const areSilent = awaited.every(
-        ({ member, silentChecks }) => silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS),
-      );
+      const areSilent = awaited.every(({ member, silentChecks, unansweredParts }) => {
+        const isSyncing = most === 0 && unansweredParts === 1;
+        return silentChecks >= (isSyncing || view.isLate(member) ? FEW_SILENT_CHECKS : SILENT_CHECKS);
+      });
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;
         return true;

@@ -1,4 +1,4 @@
-/** A node whose log is far slower than those of its peers is late, and a stall that all disks share makes no node late. */
+/** A node whose disk is far slower than those of its peers is late, and a stall that all disks share makes no node late. */
 
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
@@ -15,8 +15,8 @@ const SOON_MS = 200;
 const QUICK_SYNC_MS = 0.2;
 const TRANSACTION = together(['INCR', '{t}a'], ['INCR', '{t}b']);
 
-async function calmStage(seed: number, appendfsync = 'always'): Promise<Stage> {
-  const stage = await Stage.open({ nodes: 3, seed, appendfsync, requestTimeoutMs: 5_000 });
+async function calmStage(seed: number, appendfsync = 'always', nodes = 3): Promise<Stage> {
+  const stage = await Stage.open({ nodes, seed, appendfsync, requestTimeoutMs: 5_000 });
   await stage.withFastDisks().loop.advance(6_000);
   return stage;
 }
@@ -153,4 +153,44 @@ scenario('under everysec a slow fsync makes its node late only once it blocks wr
   assert.equal(delays(stage, 'lateNodes', [other]), 1);
   for (const commands of [[['SET', 'k', '1']], TRANSACTION, together(['INCR', 'k'], ['INCR', 'j'])])
     assert.ok((await waitFor(stage, holder, commands)) < SOON_MS, 'the other replicas take the writes of its clients');
+});
+
+scenario('a forwarded read does not wait for one long read of the disk', async (seed) => {
+  const stage = await calmStage(seed, 'everysec', 5);
+  const replicas = stage.replicasOf('k');
+  const slow = replicas[0] as number;
+  const origin = stage.machines.findIndex((_, index) => !replicas.includes(index));
+  const { node, disk } = machineOf(stage, slow);
+  const { engine } = must(node, 'it serves').storage;
+  const fields = Array.from({ length: 2_000 }, (_, i) => [`field${i}`, 'v'.repeat(100)]);
+  await waitFor(stage, slow, [['HSET', 'k', ...fields.flat()]]);
+  await stage.loop.settle(engine.compact());
+  // The memtable that was flushed last still answers lookups.
+  await waitFor(stage, slow, [['SET', '{k}other', '1']]);
+  await stage.loop.settle(engine.flush());
+  await waitFor(stage, origin, [['HLEN', 'k']]);
+  await waitFor(stage, slow, [['SET', '{k}other', '2']]);
+  mock.method(disk, 'missesPageCache', () => true);
+  mock.method(disk, 'delayUs', (kind: string) => (kind === 'read' ? 1_000_000 : 10));
+  assert.ok((await waitFor(stage, origin, [['HGET', 'k', 'field500']])) < SOON_MS);
+  assert.equal(delays(stage, 'alarms', [slow]), 1);
+});
+
+scenario('an upload does not wait for the slow fsync of one replica, which still gets the value', async (seed) => {
+  const options = { nodes: 3, seed, appendfsync: 'everysec', copyThreshold: 4_096, requestTimeoutMs: 5_000 };
+  const stage = (await Stage.open({ ...options, mostAtOnce: 100 })).withFastDisks();
+  await stage.loop.advance(6_000);
+  const [first, , slow] = stage.replicasOf('k') as [number, number, number];
+  const write = (key: string) => [['RPUSH', key, ...Array.from({ length: 1_000 }, (_, i) => `element ${i}`)]];
+  await waitFor(stage, first, write('{k}first'));
+  const { uploads, copies } = clusterOf(machineOf(stage, slow));
+  const parts = mock.method(uploads, 'answer');
+  setSyncTime(machineOf(stage, slow), () => 800);
+  assert.ok((await waitFor(stage, first, write('k'))) < SOON_MS);
+  await stage.loop.advance(50);
+  assert.ok(parts.mock.callCount() > 0, 'the value is uploaded');
+  assert.deepEqual(
+    [await stage.versionAt(slow, 'k'), copies.counts.rowsCopied],
+    [await stage.versionAt(first, 'k'), 0],
+  );
 });
