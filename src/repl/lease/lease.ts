@@ -85,7 +85,7 @@ export class Lease {
   private timerAtMs = Number.POSITIVE_INFINITY;
 
   constructor(deps: LeaseDeps, table: LeaseTable, { span, replicas, follows }: LeaseTerms) {
-    const { view, replica } = deps;
+    const { view } = deps;
     this.deps = deps;
     this.table = table;
     this.span = span;
@@ -98,7 +98,7 @@ export class Lease {
       isWide: span.isWide,
       mayOpen: () => table.mayOpen(span, replicas),
       mayRepair: () => this.nowMs() >= table.nextRepairMs,
-      isTopologyUnchanged: () => view.replicas(span.home) === replicas && replica.journals.spans.isInForce(span),
+      isTopologyUnchanged: () => this.fitsTopology,
       limits: { drainMs: limitMs(deps, span.home, 'drainMs'), holdMs: limitMs(deps, span.home, 'holdMs') },
     });
     this.holder = new Leaseholder(this.holderDeps());
@@ -173,6 +173,11 @@ export class Lease {
     if (id === undefined || replica.journals.has(this.span.home, id)) return false;
     const held = replica.held(journalRowOf(this.span.home));
     return held !== undefined && compareVersions(held.version, id) > 0 && !isJournalOf(decodeJournal(held.value), id);
+  }
+
+  private get fitsTopology(): boolean {
+    const { view, replica } = this.deps;
+    return view.replicas(this.span.home) === this.replicas && replica.journals.spans.isInForce(this.span);
   }
 
   step(event: LeaseEvent): void {
@@ -271,6 +276,11 @@ export class Lease {
       const found = decodeJournal(state);
       // The replicas may have promised too much by now to accept an earlier attempt, which has no entry, under its id.
       const earlier = proposed.find(({ id }) => isJournalOf(found, id));
+      if (!this.fitsTopology) {
+        opened = undefined;
+        const closed = this.withdrawn(found, earlier);
+        return closed === undefined ? state : encodeJournal(closed, ballot);
+      }
       opened = earlier === undefined ? this.successorOf(found, ballot) : { ...earlier, id: ballot };
       if (opened === undefined) return state;
       proposed.push(opened);
@@ -283,6 +293,15 @@ export class Lease {
     if (id !== undefined) this.table.past.note(home, id, ranges);
     this.past = opened?.past ?? [];
     this.step({ kind: 'journal-opened', id });
+  }
+
+  /**
+   * Returns the closed state of what this lease has left in the register, if anything. Once its slots have changed, the replicas
+   * refuse to open it, and all writes would queue until the opening times out.
+   */
+  private withdrawn(found: Journal | undefined, earlierAttempt: Journal | undefined): Journal | undefined {
+    if (earlierAttempt !== undefined) return { ...earlierAttempt, isOpen: false };
+    return this.core.isRenewing ? this.core.closedJournal(found) : undefined;
   }
 
   /** Returns the open journal `id` that follows `found`, or undefined if this lease may not replace that. */

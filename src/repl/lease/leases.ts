@@ -34,6 +34,7 @@ import { slotCount } from '../replica/slot-list.ts';
 import { surveyJournals } from './journal-survey.ts';
 import { OpeningRepair } from './opening-repair.ts';
 import { hasMovingLeases, stayingReplicas } from '../../cluster/staying-replicas.ts';
+import { HandBacks } from './hand-backs.ts';
 import { HeardLeases } from './heard-leases.ts';
 import type { LeaseAddress, RoundWork, WorkLeases } from './round-work.ts';
 import { FIRST_HOMES } from '../replica/wide-homes.ts';
@@ -52,8 +53,7 @@ export class Leases implements RowLeases, WorkLeases {
   private readonly leases = new Map<number, Lease>();
   /** The wide leases among `leases`. */
   private wide: readonly Lease[] = [];
-  /** The leases that have ended within `handBackMs`. */
-  private readonly ended = new Set<Lease>();
+  private readonly handBacks = new HandBacks(() => this.nowMs());
   private readonly demand = new LeaseDemand();
   private readonly heard = new HeardLeases(() => this.nowMs());
   private readonly unsubscribe: () => void;
@@ -284,13 +284,9 @@ export class Leases implements RowLeases, WorkLeases {
     return lease === undefined || lease.core.state === 'holding';
   }
 
-  /**
-   * Whether the slot's writes have just returned from this node to their usual coordinator. Those that were queued here, or
-   * are still on their way, must follow, because two proposers would make each other's outcomes uncertain.
-   */
+  /** Whether the slot's writes have just returned from this node to their usual coordinator. */
   private handsBack(slot: number): boolean {
-    for (const { span } of this.ended) if (span.has(slot)) return !this.deps.coordinates(slot);
-    return false;
+    return this.handBacks.has(slot) && !this.deps.coordinates(slot);
   }
 
   /** Whether writes to the slot queue at this node, either for its own lease or while another node acquires one. */
@@ -305,6 +301,7 @@ export class Leases implements RowLeases, WorkLeases {
   /** Reports that `member` has declined a forwarded write. If `member` is the leaseholder, its journal gets closed. */
   declined(slot: number, member: MemberId): void {
     const { view, replica } = this.deps;
+    this.handBacks.declined(slot, view.patienceMs(member));
     // The first requests after this node's own pause are declined as delayed, which says nothing against the holder.
     if (this.leaseholderOf(slot) === member && !view.isLate(view.self)) replica.journals.end(slot);
   }
@@ -420,10 +417,7 @@ export class Leases implements RowLeases, WorkLeases {
     if (wanted !== undefined && this.deps.replica.journals.has(span.home, wanted))
       this.follower.requestClose(span.home, wanted);
     if (lease.goesOn) this.continueLease(lease);
-    if (core.id === undefined) return;
-    const { env, view } = this.deps;
-    this.ended.add(lease);
-    env.timers.after(LEASE_LIMITS.handBackMs + view.remoteRttMs(), () => this.ended.delete(lease));
+    if (core.id !== undefined) this.handBacks.add(span, LEASE_LIMITS.handBackMs + this.deps.view.remoteRttMs());
   }
 
   /** Opens the next journal at once, so that the work on the slots that stay never has to take locks. */
