@@ -62,9 +62,6 @@ const MAX_FORWARDED = 100_000;
 /** How often the forwarder checks whether a request in flight was sent to a node that has failed since. */
 const CHECK_INTERVAL_MS = 25;
 
-/** After this many patiences, each check probes the node of a request. Until then the bus is timing the request itself. */
-const PROBE_PATIENCES = 2;
-
 /** The same while a request to a late node may yet be hedged. */
 const HEDGE_CHECK_MS = 4;
 
@@ -493,8 +490,7 @@ export class Forwarder implements Asker<Underway> {
         continue;
       }
       // The bus pings once for a request. A node that answers that PING may still fail while the request waits there.
-      if (waitedMs >= PROBE_PATIENCES * this.view.patienceMs(change.target) + change.runMs)
-        this.view.probe(change.target);
+      if (waitedMs >= this.view.patienceMs(change.target) + change.runMs) this.view.probe(change.target);
       if (waitedMs < change.giveUpAfterMs) continue;
       if (this.view.isHealthy(change.target)) continue;
       change.givenUp++;

@@ -8,7 +8,7 @@
  */
 
 import { retryMs } from '../../background/retry.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CallOptions, Peers } from '../../cluster/peers.ts';
 import type { Method } from '../../cluster/rpc.ts';
@@ -30,6 +30,9 @@ import { type QuorumPlan, QuorumPlans } from './quorum-plans.ts';
  * move, it may simply not have known the request's topology epoch yet.
  */
 const MAX_ROUNDS = 8;
+
+/** So many times, a prompt member that has refused is asked again, rather than a late one in its place. */
+const MAX_FORGIVEN = 2;
 
 /** How long one member may take to answer. It may have to read from disk. */
 export const ROUND_TIMEOUT_MS = 5_000;
@@ -179,19 +182,26 @@ export class SlotQuorums {
     }
   }
 
-  /** Asks a quorum of the replicas of each slot. Members that are late or do not answer are replaced if possible. */
+  /**
+   * Asks a quorum of the replicas of each slot. Members that are late or do not answer are replaced if possible. The question
+   * itself may be what makes a member late, so only one round is given up for that.
+   */
   private async askQuorums<A>(
     slots: readonly SlotRange[],
     question: SlotsQuestion<A>,
   ): Promise<SlotsAnswer<A>[] | undefined> {
     const failed = new Set<MemberId>();
+    let hasHedged = false;
+    let forgiven = 0;
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      const isHedge = round === 1 && [...failed].some((member) => this.view.isLate(member));
+      const isHedge: boolean = !hasHedged && [...failed].some((member) => this.view.isLate(member));
+      hasHedged ||= isHedge;
       if (round > 0 && !isHedge) await this.backOff(2 * retryMs.REQUEST * 2 ** (round - 1));
       const { topology } = this.view;
       if (topology === undefined) continue;
       let byMember = this.plans.of(topology.slots, slots, failed);
-      if (byMember === undefined) {
+      const needsLate = failed.size > 0 && [...(byMember?.keys() ?? [])].some((member) => !isPrompt(this.view, member));
+      if (byMember === undefined || (needsLate && forgiven++ < MAX_FORGIVEN)) {
         failed.clear();
         byMember = this.plans.of(topology.slots, slots, failed) as QuorumPlan;
       }
@@ -199,7 +209,7 @@ export class SlotQuorums {
       const answers = await Promise.all(
         [...byMember].map(async ([member, ranges]) => {
           // A member that is late already was chosen for want of another.
-          const untilLate = round === 0 && !this.view.isLate(member);
+          const untilLate = !hasHedged && !this.view.isLate(member);
           const answer = await question(member, ranges, { ...options, untilLate });
           if (answer === undefined) failed.add(member);
           return answer && { plain: answer.plain, locks: answer.locks, digests: answer.digests, ranges };

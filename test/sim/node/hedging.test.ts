@@ -106,6 +106,32 @@ scenario('a long write does not wait out the longest window at a paused coordina
   assert.equal(await promptly(stage, () => stage.ask(origin, 'HINCRBY', 'k', 'f'.repeat(17_000), '1')), ':1');
 });
 
+scenario('a write that has waited for one patience has its coordinator probed at the next check', async (seed) => {
+  const { stage, first, origin, machine } = await cast(seed);
+  const { coordinator, keeper } = clusterOf(machine(first));
+  mock.method(coordinator, 'changeDirectly', () => false);
+  mock.method(coordinator, 'submit', () => undefined);
+  const { keeper: view, bus } = clusterOf(machine(origin));
+  const probe = mock.method(bus.delays, 'probe');
+  void stage.begin(origin, 'INCR', 'k');
+  await stage.forwards(origin);
+  await stage.loop.advance(view.patienceMs(keeper.self) + 3 * ROUND_TRIP_MS);
+  assert.ok(probe.mock.calls.some((call) => call.arguments[0] === view.nameOf(keeper.self)));
+});
+
+scenario('a list asks a replica again that has refused it, instead of waiting for a late one', async (seed) => {
+  const { stage, first, second, third, machine } = await cast(seed);
+  const asked = (index: number) => mock.method(clusterOf(machine(index)).replica.journals, 'stillness');
+  const [atSecond, atThird] = [asked(second), asked(third)];
+  assert.equal(await stage.ask(first, 'KEYS', '{k}*'), '[]');
+  const [refusing, paused] = atSecond.mock.callCount() > 0 ? [atSecond, third] : [atThird, second];
+  machine(paused).pause();
+  for (const when of ['before it is found late', 'after that']) {
+    refusing.mock.mockImplementationOnce(() => Promise.resolve(false));
+    assert.equal(await promptly(stage, () => stage.ask(first, 'KEYS', '{k}*')), '[]', when);
+  }
+});
+
 scenario('a coordinator is found late if it pauses after the first PING for a write', async (seed) => {
   const { stage, first, origin, machine } = await cast(seed);
   const { coordinator, keeper } = clusterOf(machine(first));
