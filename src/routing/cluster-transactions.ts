@@ -88,8 +88,16 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
     this.affinity = options.affinity;
     this.routeView = options.routeView;
     this.holders = new LockHolders(options.view, options.coordinator, options.env.clock);
-    this.waiters = new LockWaiters(options.env.timers, options.view, this.holders, (row, ended) =>
-      options.waits.during('lock', keyText(bytesOf(row), row.length), ended),
+    this.waiters = new LockWaiters(
+      options.env.timers,
+      options.view,
+      this.holders,
+      (row, ended) => options.waits.during('lock', keyText(bytesOf(row), row.length), ended),
+      (row, written) =>
+        this.coordinator.history?.follow(row, ({ value }) => {
+          if (this.forwarder.coordinatorOf(slotOfRow(row)) !== this.view.self)
+            written(isLockedState(value) ? lockOfState(value) : undefined);
+        }),
     );
     this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     const { store, peers } = options;

@@ -1,14 +1,14 @@
 /**
  * Queues the requests at this node that wait for a transaction's lock on a row. The write that removes a lock usually
- * runs at the row's coordinator, so the coordinator can wake the requests that wait there. Each wait has a timeout,
- * because another node may remove the lock instead.
+ * runs at the row's coordinator, so the coordinator can wake the requests that wait there. If another node
+ * has become the coordinator, they are woken when its write reaches this replica. That may never happen, so each wait has a timeout.
  */
 
 import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { MIN_PATIENCE_MS } from '../../cluster/peer-timing.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { Emitter } from '../../util/emitter.ts';
 
 /**
@@ -51,6 +51,12 @@ export interface Holders {
 /** Is told of each wait as it begins. */
 type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
 
+/**
+ * Reports the row's lock whenever this replica stores a write of it while another node coordinates the row, until the returned
+ * function is called.
+ */
+type Follow = (row: RowName, written: (lock: RowLock | undefined) => void) => (() => void) | undefined;
+
 export class LockWaiters {
   readonly onOldLock = new Emitter<[row: RowName, lock: RowLock]>();
   private readonly timers: Pick<Timers, 'after'>;
@@ -60,13 +66,17 @@ export class LockWaiters {
   /** The rows with waiters whose lock this node is removing. */
   private readonly releasing = new Set<RowName>();
   private readonly observe: Observe;
+  private readonly follow: Follow;
+  private readonly unfollow = new Map<RowName, (() => void) | undefined>();
 
   constructor(
     timers: LockWaiters['timers'],
     view: LockWaiters['view'],
     holders: Holders,
     observe: Observe = () => undefined,
+    follow: Follow = () => undefined,
   ) {
+    this.follow = follow;
     this.observe = observe;
     this.timers = timers;
     this.view = view;
@@ -98,7 +108,7 @@ export class LockWaiters {
     const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
-      if (waiters === undefined) this.rows.set(row, [waiter]);
+      if (waiters === undefined) this.open(row, waiter);
       else waiters.push(waiter);
       const giveUp = (): void => {
         this.leave(row, waiter);
@@ -132,11 +142,26 @@ export class LockWaiters {
     this.endAll(row, true);
   }
 
+  private open(row: RowName, first: Waiter): void {
+    this.rows.set(row, [first]);
+    const written = (now: RowLock | undefined): void => {
+      const isAwaited = ({ lock }: Waiter): boolean => lock !== undefined && now !== undefined && isSameLock(lock, now);
+      if (this.rows.get(row)?.some(isAwaited) === false) this.wake(row);
+    };
+    this.unfollow.set(row, this.follow(row, written));
+  }
+
+  private close(row: RowName): void {
+    this.rows.delete(row);
+    this.releasing.delete(row);
+    this.unfollow.get(row)?.();
+    this.unfollow.delete(row);
+  }
+
   private endAll(row: RowName, isWoken: boolean): void {
     const waiters = this.rows.get(row);
     if (waiters === undefined) return;
-    this.rows.delete(row);
-    this.releasing.delete(row);
+    this.close(row);
     for (const waiter of waiters) {
       waiter.timer?.cancel();
       waiter.ended(isWoken);
@@ -150,9 +175,6 @@ export class LockWaiters {
   private leave(row: RowName, waiter: Waiter): void {
     const left = (this.rows.get(row) ?? []).filter((each) => each !== waiter);
     if (left.length > 0) this.rows.set(row, left);
-    else {
-      this.rows.delete(row);
-      this.releasing.delete(row);
-    }
+    else this.close(row);
   }
 }

@@ -180,3 +180,23 @@ scenario('a node that is only catching up keeps its lock', async (seed) => {
   await stage.loop.advance(SOON_MS);
   assert.deepEqual([keeper.isHealthy(holder), transactionsAt(stage, 1).isGone(lock)], [true, true]);
 });
+
+scenario(
+  'a write that waits for a lock at a former coordinator is woken when the next one removes it',
+  async (seed) => {
+    const stage = await calmStage(seed);
+    const [former, next] = stage.replicasOf('k') as [number, number];
+    const lock = await leaveLock(stage, next, LOCK_MS);
+    let isAnswered = false;
+    void stage.begin(former, 'INCR', 'k').then(() => (isAnswered = true));
+    await stage.loop.advance(5);
+    const nodes = stage.machines.map(({ node }) => must(node, 'it serves'));
+    const member = memberOf(must(nodes[next], 'a node'));
+    for (const node of nodes) mock.method(must(clusterOf(node), 'a member').forwarder, 'coordinatorOf', () => member);
+    const world = transactionsAt(stage, next);
+    await stage.loop.settle(world.change(rowOf('k'), { kind: 'apply', lock, write: undefined }, world.nowMs() + 1_000));
+    assert.equal(isAnswered, false);
+    await stage.loop.advance(MIN_PATIENCE_MS);
+    assert.equal(isAnswered, true);
+  },
+);
