@@ -12,11 +12,16 @@ import { FOLLOW, ROWS_WRITTEN, InvalidationFeed } from '../repl/feeds/invalidati
 import { InvalidationFollower } from '../repl/feeds/invalidation-follower.ts';
 import { WANT_ROWS, ROW_CHANGED, CHECK_ROWS, RowInterest } from '../repl/feeds/row-interest.ts';
 import { SHARED_CHANGES } from '../dispatch/pubsub/tracking-feed.ts';
+import { hook } from '../util/hooks.ts';
+
+/** The replica is built after the feeds, to which it reports its writes. */
+export const PENDING_ENTRIES = hook<{ readonly pendingRows: readonly RowName[] }>('pending entries', 'cluster');
 
 export const feedsModule = defineClusterModule({
   name: 'feeds',
   methods: [WANT_ROWS, ROW_CHANGED, CHECK_ROWS, FOLLOW, ROWS_WRITTEN],
   create({ env, identity, state, server, hooks, peers, keeper }) {
+    const journals = hooks.later(PENDING_ENTRIES);
     const { timers } = env;
     const nowMs = (): number => monotonicMs(env.clock);
     const heard = (row: RowName, type: RowType): void => server.blocked.shared?.heard(row, type);
@@ -61,9 +66,10 @@ export const feedsModule = defineClusterModule({
     });
     peers.hear(WANT_ROWS, (wanted, from) => interest.onWant(from, wanted));
     peers.hear(ROW_CHANGED, ({ row, type }) => heard(row, type));
-    peers.serve(CHECK_ROWS, (sent, { from }) =>
-      interest.onCheck(from === peers.self ? undefined : from, sent, state.locked.select(() => true).keys()),
-    );
+    peers.serve(CHECK_ROWS, (sent, { from }) => {
+      const undecided = [...state.locked.select(() => true).keys(), ...journals().pendingRows];
+      return interest.onCheck(from === peers.self ? undefined : from, sent, undecided);
+    });
     peers.serve(FOLLOW, (durationMs, { from }) => feed.onFollow(from, durationMs));
     peers.hear(ROWS_WRITTEN, (written, from) => follower.onWritten(from, written));
     return { interest, feed, stop: () => follower.stop() };

@@ -13,7 +13,7 @@ import { RowCopies } from '../repl/replica/row-copies.ts';
 import { UPLOAD } from '../repl/replica/upload-message.ts';
 import { Uploads } from '../repl/replica/uploads.ts';
 import { hook } from '../util/hooks.ts';
-import { feedsModule } from './feeds.ts';
+import { feedsModule, PENDING_ENTRIES } from './feeds.ts';
 import { fullDisksModule } from './full-disks.ts';
 
 /**
@@ -69,6 +69,7 @@ export const replicaModule = defineClusterModule({
       copies,
       isClosed: (slot) => needs.fullDisks.full.closing(slot).length > 0,
     });
+    hooks.provide(PENDING_ENTRIES, replica.journals);
     const trees = new HashTrees(state);
     state.listen(trees);
     trees.follow(keeper.isShared);

@@ -16,7 +16,7 @@
  * - At most MAX_WANTED_ROWS rows have subscribers, and every subscription expires.
  * - A notice is sent only after the write has succeeded or its outcome has become uncertain.
  * - An answer is complete only if every subscription since the previous check has arrived and was kept. It then lists
- *   each of the subscriber's rows that was newly subscribed to or changed here since that check, or that is locked.
+ *   each of the subscriber's rows that was newly subscribed to or changed here since that check, or that is undecided.
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
@@ -185,15 +185,15 @@ export class RowInterest implements RowListener, WriteInterest {
 
   /**
    * Answers a subscriber that asks which of its rows have changed since it last asked (CHECK_ROWS). Subscribed rows in
-   * `locked` are listed too, because the transaction that holds the lock may have committed, and its node may have died
-   * before writing them. `sent` is the number of subscriptions that it has sent since its previous check.
+   * `undecided` are listed too. They are locked or in a lease's pending entry, so a write of them may have committed, and its
+   * node may have died before it was applied. `sent` is the number of subscriptions that it has sent since its previous check.
    */
-  onCheck(from: Listener, sent: number, locked: Iterable<RowName>): Checked {
+  onCheck(from: Listener, sent: number, undecided: Iterable<RowName>): Checked {
     const nowMs = this.deps.nowMs();
     const unreported = this.unreported.get(from);
     this.unreported.set(from, { sinceMs: nowMs, received: 0, rows: new Set() });
     if (unreported?.received !== sent || nowMs - unreported.sinceMs > MAX_SILENCE_MS) return INCOMPLETE;
-    for (const row of locked) if (this.wanted.get(row)?.has(from) === true) unreported.rows.add(row);
+    for (const row of undecided) if (this.wanted.get(row)?.has(from) === true) unreported.rows.add(row);
     const rows = [...unreported.rows];
     const bytes = rows.reduce((sum, row) => sum + LENGTH_BYTES + row.length, 0);
     return bytes > NOTICE_BYTES ? INCOMPLETE : { isComplete: true, rows };

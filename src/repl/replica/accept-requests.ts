@@ -238,7 +238,8 @@ export class AcceptRequests {
       : journals.load(slot);
     if (blocker === 'lacking') {
       if (journal !== undefined) journals.refused(slot, journal, compareVersions(state.modified, ballot) < 0);
-      answer(NEED);
+      // After NEED, the proposer would keep asking a new replica, which may only have to copy a collection.
+      answer(journal !== undefined && journals.isOvertaken(journal) ? REFUSED : NEED);
     } else if (blocker === undefined) {
       if (rows.lookUp(row) !== lookup.MISS) return true;
       if (group === undefined) deferred.fetch(request, epoch, answer);

@@ -41,7 +41,15 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../.
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
-import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
+import {
+  asChosen,
+  decodeEntry,
+  decodeJournal,
+  type Entry,
+  isRevocation,
+  type Journal,
+  versionOfEntry,
+} from './journal-state.ts';
 import { type Span, spanOfSlot, WideSpans, withSlots } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 import type { ClaimTable } from './claim-table.ts';
@@ -98,7 +106,7 @@ export interface JournalWatcher {
   onCloseWanted(home: number, id: Version): void;
   /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
   onEntryAwaited(home: number, id: Version): void;
-  /** Called when such a request has waited for unusually long, and again each time that wait has doubled. */
+  /** Called when such a request has waited for unusually long, and again at intervals. */
   onEntryOverdue(home: number, id: Version, waitedMs: number): void;
   /** Called when this replica has refused a journal that it does not have open. Returns whether that is taken care of. */
   onOpeningMissed(home: number, id: Version): boolean;
@@ -297,6 +305,11 @@ export class ReplicaJournals implements RowListener {
 
   pendingAt(home: number): Entry | undefined {
     return this.open.get(home)?.pending;
+  }
+
+  /** The rows that the pending entries write. */
+  get pendingRows(): RowName[] {
+    return [...this.open.values()].flatMap(({ pending }) => [...(pending?.writes.keys() ?? [])]);
   }
 
   /** Returns the id of the open journal that is stored in this slot, if there is one. */
@@ -516,6 +529,14 @@ export class ReplicaJournals implements RowListener {
       if (compareVersions(entry.version, this.deps.promises.highestOfRows(each)) < 0) return 'lacking';
     }
     return this.entries.canRepeat(own) ?? this.entries.canWrite(own);
+  }
+
+  /** Whether the journal is a revocation that a later promise has overtaken, so that its revoker must begin anew. */
+  isOvertaken(journal: Journal): boolean {
+    if (journal.last === undefined || !isRevocation(journal)) return false;
+    return [...this.ownPartOf(decodeEntry(journal.last)).writes.keys()].some(
+      (row) => compareVersions(journal.id, this.deps.promises.highestOfRows(slotOfRow(row))) < 0,
+    );
   }
 
   /**

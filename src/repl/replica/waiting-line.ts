@@ -5,7 +5,7 @@ import type { Timer, Timers } from '../../env/env.ts';
 /**
  * How long requests wait for a lease's journal before the replica asks for the journal to be closed, which ends the
  * lease. The leaseholder normally reports the outcome of an entry at once, and this delay allows for its machine being
- * busy. The replica asks again each time the total wait has doubled.
+ * busy. The replica asks again at the same interval, since a request that joins the queue later must not wait longer.
  */
 const CLOSE_AFTER_MS = 150;
 
@@ -53,7 +53,7 @@ export class WaitingLine {
       return;
     }
     this.requestClose(waitedMs);
-    this.timer = this.timers.after(waitedMs, () => this.onTimeout(2 * waitedMs));
+    this.timer = this.timers.after(this.closeAfterMs, () => this.onTimeout(waitedMs + this.closeAfterMs));
   }
 
   private take(): readonly Waiter[] {

@@ -95,6 +95,15 @@ for (const [who, modified, closings] of [
   });
 }
 
+void test('a revocation that a later promise has overtaken is refused, since no copy would help', async () => {
+  const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
+  const record = journalRowOf(SLOT).replace('journal', 'another');
+  askNow(replica, { kind: 'prepare', row: record, ballot: ballot(5), have: ZERO_VERSION });
+  assert.equal(acceptJournal(replica, nextRevocationState(OPEN, undefined, ballot(4)), ballot(9)), 'unable');
+  assert.equal(acceptJournal(replica, nextRevocationState(OPEN, undefined, ballot(9)), ballot(9)), 'accepted');
+  await replica.close();
+});
+
 void test('a written entry is accepted again after a later promise in its slot, and is not pending again', async () => {
   const replica = benchReplica(new MemoryStore(), new BenchView(threeMembers()));
   assert.equal(acceptJournal(replica, OPEN, ENTRY.version), 'accepted');

@@ -1,6 +1,7 @@
 /** Blocked clients in a cluster cost no work while nothing changes, and no fault loses their wake-up. */
 
 import assert from 'node:assert/strict';
+import { LEASE_NEWS } from '../../../src/repl/lease/lease-message.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
 import { clusterOf, rowOf, type ClusterParts } from './inside.ts';
@@ -167,6 +168,19 @@ scenario('a wake-up arrives although its proposer dies before it sends the notic
   machineAt(stage, 1).end('killed');
   for (const replica of [2, 3, 4]) stage.network.lag(machineName(replica), machineName(0), 0);
   for (const each of waiting) await assertWoken(stage, each, RECOVERED_MS);
+});
+
+scenario('a wake-up arrives although the leaseholder pauses before it says that its entry is chosen', async (seed) => {
+  const stage = (await open(3, seed)).withFastDisks();
+  const [waiting] = (await block(stage, 0, (key) => stage.replicasOf(key)[0] === 1)) as [Waiting];
+  const transaction = [['MULTI'], ['INCR', `{${waiting.key}}a`], ['INCR', `{${waiting.key}}b`], ['EXEC']];
+  while (stage.openJournals(0) === 0) await stage.askAll(1, transaction);
+  await stage.loop.advance(100);
+  for (const { number } of [ROW_CHANGED, LEASE_NEWS]) dropNotices(stage, 1, number);
+  await stage.ask(1, ...waiting.wake);
+  machineAt(stage, 1).pause();
+  clusterAt(stage, 0).keeper.probe(clusterAt(stage, 1).keeper.self);
+  await assertWoken(stage, waiting, 200);
 });
 
 scenario('the death of a proposer makes up for its notice before the next periodic check', async (seed) => {
