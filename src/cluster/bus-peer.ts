@@ -695,7 +695,7 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     const news = decodePingNews(payload);
     this.timing.news = news;
     this.timing.newsAtMs = this.host.nowMs;
-    if (news.findsUsLate || news.isDiskLagging) this.host.delays.watch();
+    if (news.findsUsLate || news.isDiskLagging || news.standsBack) this.host.delays.watch();
   }
 
   /** The probe has the priority of clients' requests, so it does not overtake those that are still queued here. */

@@ -18,6 +18,11 @@ export interface DelayView {
   isLate(id: MemberId): boolean;
   /** Whether the member counts as late only because it is catching up, and so answers as promptly as usual. */
   isOnlyBehind(id: MemberId): boolean;
+  /**
+   * Whether another member counts itself as late, and so declines forwarded writes. That is no reason to do without it in
+   * other ways, since it may only have the word of a single peer.
+   */
+  standsBack(id: MemberId): boolean;
   /** Returns a few usual round trips to the member: how long one answer may take. It is 0 for this node. */
   patienceMs(id: MemberId): number;
   /** Returns how long the member has owed the answer to a PING, or 0 if it owes none. */

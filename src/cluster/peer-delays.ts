@@ -12,6 +12,7 @@
 import { Lifetime } from '../background/lifetime.ts';
 import type { Timer, Timers } from '../env/env.ts';
 import { Emitter } from '../util/emitter.ts';
+import { RTT_MS } from './bus-silence.ts';
 import { type DiskProgress, DiskTiming } from './disk-timing.ts';
 import { PeerTiming } from './peer-timing.ts';
 import type { PingNews } from './ping-news.ts';
@@ -38,6 +39,9 @@ const COMPARED_PEERS = 2;
 
 /** What a peer has said about its disk counts for this long, plus the patience with it. */
 const DISK_NEWS_MS = LATE_PING_MS;
+
+/** A peer's word that it stands back counts for this long. It repeats that in each PING, unless its connection is idle. */
+const STANDING_BACK_MS = 2 * RTT_MS;
 
 /** If this many peers find this node late, it takes their word over its own measurements of them. */
 const CONVINCING_PEERS = 2;
@@ -77,6 +81,7 @@ export class PeerDelays {
   private readonly disk: DiskTiming;
   private late: readonly NodeName[] = [];
   private behind: readonly NodeName[] = [];
+  private standingBack: readonly NodeName[] = [];
   private timer: Timer | undefined = undefined;
   private checkedMs = 0;
   private firedMs = 0;
@@ -96,6 +101,15 @@ export class PeerDelays {
   /** This node is late while a prompt peer says so. All nodes thus come to choose the same coordinators. */
   isLate(name: NodeName): boolean {
     return this.late.length > 0 && this.late.includes(name);
+  }
+
+  get isAnyStandingBack(): boolean {
+    return this.standingBack.length > 0;
+  }
+
+  /** Whether the peer says that it counts itself as late, which this node need not have noticed. */
+  standsBack(name: NodeName): boolean {
+    return this.standingBack.includes(name);
   }
 
   /** Whether the peer is catching up, and is not slow besides. */
@@ -122,6 +136,7 @@ export class PeerDelays {
     return {
       findsUsLate: isHealthy ? isListed : timing.isAccused,
       isDiskLagging: this.disk.isLagging,
+      standsBack: this.isLate(this.options.self),
       diskStalledMs: this.disk.report(this.options.nowMs()),
     };
   }
@@ -169,7 +184,7 @@ export class PeerDelays {
     this.noteStall(nowMs - this.checkedMs - listenedMs, nowMs);
     this.checkDisk(listenedMs, nowMs);
     let isAwaiting = this.disk.isAwaited || this.disk.isSuspect;
-    let isAnyAccused = this.late.length > 0 || this.disk.isLagging;
+    let isAnyAccused = this.late.length > 0 || this.disk.isLagging || this.isAnyStandingBack;
     for (const peer of this.options.peers.values()) {
       if (!peer.isUp || !peer.isHealthy) continue;
       const { timing } = peer;
@@ -179,7 +194,7 @@ export class PeerDelays {
       if (timing.isSuspect) peer.seekDetour();
       if (timing.isSuspect && !timing.isAccused) this.compare(peer, nowMs);
       isAwaiting ||= !timing.isIdle;
-      isAnyAccused ||= isSlow || timing.news.findsUsLate;
+      isAnyAccused ||= isSlow || timing.news.findsUsLate || saysItStandsBack(timing, nowMs);
     }
     this.timer = undefined;
     if (isAwaiting || isAnyAccused) this.watch();
@@ -232,6 +247,8 @@ export class PeerDelays {
   choose(): void {
     const { self, spareNodes } = this.options;
     const peers = this.connected();
+    const nowMs = this.options.nowMs();
+    this.standingBack = peers.filter(({ timing }) => saysItStandsBack(timing, nowMs)).map(({ name }) => name);
     const accused = peers.filter(({ timing }) => timing.isAccused || timing.news.isDiskLagging);
     const rankOf = ({ timing, name }: TimedPeer): number =>
       4 * Number(timing.isSlow) + 2 * Number(timing.news.isDiskLagging) + Number(this.isLate(name));
@@ -247,13 +264,17 @@ export class PeerDelays {
     this.late = names.length === 0 ? names : names.slice(0, Math.max(0, spareNodes()));
     if (names.length > 0) this.watch();
     if (before.length === this.late.length && before.every((name) => this.isLate(name))) return;
-    for (const { name, timing } of accused)
-      if (this.isLate(name) && !before.includes(name)) timing.alarmed(this.options.nowMs());
-    for (const peer of peers) if (before.includes(peer.name) !== this.isLate(peer.name)) peer.beat();
+    for (const { name, timing } of accused) if (this.isLate(name) && !before.includes(name)) timing.alarmed(nowMs);
+    const hasChanged = (name: NodeName): boolean => before.includes(name) !== this.isLate(name);
+    for (const peer of peers) if (hasChanged(peer.name) || hasChanged(self)) peer.beat();
     this.onChange.emit();
   }
 
   private connected(): TimedPeer[] {
     return [...this.options.peers.values()].filter(({ isUp, isHealthy }) => isUp && isHealthy);
   }
+}
+
+function saysItStandsBack({ news, newsAtMs }: PeerTiming, nowMs: number): boolean {
+  return news.standsBack && nowMs - newsAtMs < STANDING_BACK_MS;
 }

@@ -3,7 +3,7 @@
  * ignore this one.
  *
  * ```
- * u8 flags    1: the receiver is late; 2: the sender's disk is lagging
+ * u8 flags    1: the receiver is late; 2: the sender's disk is lagging; 4: the sender counts itself as late
  * u16 ms      the time that the sender's disk has lost recently; absent if the disk is idle
  * ```
  *
@@ -14,17 +14,24 @@ import { EMPTY } from '../util/bytes.ts';
 
 const YOU_ARE_LATE = 1;
 const MY_DISK_LAGS = 2;
+const I_STAND_BACK = 4;
 
 export interface PingNews {
   readonly findsUsLate: boolean;
   readonly isDiskLagging: boolean;
+  readonly standsBack: boolean;
   readonly diskStalledMs: number | undefined;
 }
 
-export const NO_NEWS: PingNews = { findsUsLate: false, isDiskLagging: false, diskStalledMs: undefined };
+export const NO_NEWS: PingNews = {
+  findsUsLate: false,
+  isDiskLagging: false,
+  standsBack: false,
+  diskStalledMs: undefined,
+};
 
-export function encodePingNews({ findsUsLate, isDiskLagging, diskStalledMs }: PingNews): Uint8Array {
-  const flags = (findsUsLate ? YOU_ARE_LATE : 0) | (isDiskLagging ? MY_DISK_LAGS : 0);
+export function encodePingNews({ findsUsLate, isDiskLagging, standsBack, diskStalledMs }: PingNews): Uint8Array {
+  const flags = (findsUsLate ? YOU_ARE_LATE : 0) | (isDiskLagging ? MY_DISK_LAGS : 0) | (standsBack ? I_STAND_BACK : 0);
   if (diskStalledMs !== undefined) return Uint8Array.of(flags, diskStalledMs >> 8, diskStalledMs & 0xff);
   return flags === 0 ? EMPTY : Uint8Array.of(flags);
 }
@@ -34,6 +41,7 @@ export function decodePingNews(payload: Uint8Array): PingNews {
   return {
     findsUsLate: (flags & YOU_ARE_LATE) !== 0,
     isDiskLagging: (flags & MY_DISK_LAGS) !== 0,
+    standsBack: (flags & I_STAND_BACK) !== 0,
     diskStalledMs: high === undefined || low === undefined ? undefined : (high << 8) | low,
   };
 }

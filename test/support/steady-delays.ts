@@ -11,6 +11,10 @@ export class SteadyDelays implements DelayView {
     return 0;
   }
 
+  standsBack(): boolean {
+    return false;
+  }
+
   isOnlyBehind(): boolean {
     return false;
   }

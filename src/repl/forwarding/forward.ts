@@ -177,7 +177,7 @@ export class Forwarder implements Asker<Underway> {
       const replica = order[i] as MemberId;
       if (declined?.includes(replica) === true) continue;
       if (!(replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica))) continue;
-      if (!view.isLate(replica)) return replica;
+      if (!view.isLate(replica) && !view.standsBack(replica)) return replica;
       late ??= replica;
     }
     return late ?? view.self;

@@ -83,7 +83,15 @@ export interface KeeperOptions {
   readonly bus: Pick<Bus, 'request' | 'know' | 'forget' | 'isHealthy' | 'rttMs' | 'capabilitiesOf'> & {
     readonly delays: Pick<
       PeerDelays,
-      'lateNodes' | 'isLate' | 'isOnlyBehind' | 'patienceMs' | 'silentMs' | 'probe' | 'onChange'
+      | 'lateNodes'
+      | 'isLate'
+      | 'isOnlyBehind'
+      | 'isAnyStandingBack'
+      | 'standsBack'
+      | 'patienceMs'
+      | 'silentMs'
+      | 'probe'
+      | 'onChange'
     >;
   };
   /** Whether SWIM reports the node as dead or as having left. */
@@ -211,6 +219,11 @@ export class TopologyKeeper implements ClusterView {
   isLate(id: MemberId): boolean {
     const { delays } = this.bus;
     return delays.lateNodes > 0 && delays.isLate(this.nameOf(id));
+  }
+
+  standsBack(id: MemberId): boolean {
+    const { delays } = this.bus;
+    return delays.isAnyStandingBack && delays.standsBack(this.nameOf(id));
   }
 
   isOnlyBehind(id: MemberId): boolean {

@@ -239,6 +239,8 @@ export class TopologyNet {
         lateNodes: 0,
         isLate: () => false,
         isOnlyBehind: () => false,
+        isAnyStandingBack: false,
+        standsBack: () => false,
         silentMs: () => 0,
         patienceMs: () => 100,
         probe: () => {},

@@ -106,6 +106,22 @@ scenario('a long write does not wait out the longest window at a paused coordina
   assert.equal(await promptly(stage, () => stage.ask(origin, 'HINCRBY', 'k', 'f'.repeat(17_000), '1')), ':1');
 });
 
+scenario('a node that has noticed nothing forwards no write to a coordinator that counts itself late', async (seed) => {
+  const { stage, first, second, origin, machine } = await cast(seed);
+  const { keeper, forwarder } = clusterOf(machine(origin));
+  const member = clusterOf(machine(first)).keeper.self;
+  machine(first).pause();
+  clusterOf(machine(second)).keeper.probe(member);
+  await stage.loop.advance(50);
+  machine(first).resume();
+  await stage.loop.advance(5 * ROUND_TRIP_MS);
+  assert.deepEqual([clusterOf(machine(first)).keeper.isLate(member), keeper.isLate(member)], [true, false]);
+  assert.equal(await stage.ask(origin, 'INCR', 'k'), ':1');
+  assert.equal(forwarder.counts.forwardedAgain, 0);
+  await stage.loop.advance(1_000);
+  assert.equal(keeper.standsBack(member), false);
+});
+
 scenario('a write that has waited for one patience has its coordinator probed at the next check', async (seed) => {
   const { stage, first, origin, machine } = await cast(seed);
   const { coordinator, keeper } = clusterOf(machine(first));
