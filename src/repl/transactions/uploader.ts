@@ -42,11 +42,10 @@ const HEALTH_CHECK_MS = 50;
 
 /**
  * A replica that has answered no part during so many checks is left behind, if the upload waits for nobody else. It must then
- * fetch the whole value, so even a late one gets the time of a garbage collection. So does one that owes only the answer to the
- * last part: it loses nothing, because it can install the value while its fsync is still running.
+ * fetch the whole value, so even a late one gets the time of a garbage collection.
  */
 const SILENT_CHECKS = 20;
-const FEW_SILENT_CHECKS = 2;
+const SILENT_CHECKS_IF_LATE = 2;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
@@ -234,8 +233,9 @@ class UploadRun {
       const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
       const areSilent = awaited.every(({ member, silentChecks, unansweredParts }) => {
-        const isSyncing = most === 0 && unansweredParts === 1;
-        return silentChecks >= (isSyncing || view.isLate(member) ? FEW_SILENT_CHECKS : SILENT_CHECKS);
+        // A replica that owes only the last answer loses nothing, since it can install the value while its fsync is running.
+        if (most === 0 && unansweredParts === 1) return true;
+        return silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS);
       });
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;

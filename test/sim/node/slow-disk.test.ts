@@ -186,7 +186,7 @@ scenario('an upload does not wait for the slow fsync of one replica, which still
   const { uploads, copies } = clusterOf(machineOf(stage, slow));
   const parts = mock.method(uploads, 'answer');
   setSyncTime(machineOf(stage, slow), () => 800);
-  assert.ok((await waitFor(stage, first, write('k'))) < SOON_MS);
+  assert.ok((await waitFor(stage, first, write('k'))) < 50);
   await stage.loop.advance(50);
   assert.ok(parts.mock.callCount() > 0, 'the value is uploaded');
   assert.deepEqual(
