@@ -26,9 +26,10 @@ export interface TransferDeps extends UploaderOptions {
   rest(): Promise<void>;
   /**
    * Copies this version of a row, or a newer one, into this node's store. Resolves to true if it has copied elements,
-   * and otherwise to false after a short wait. `onPart` is called for each part that arrives. Never rejects.
+   * and otherwise to false after a short wait. `onPart` is called for each part that arrives. With `isOverdue`, a replica
+   * no longer counts on getting the version by itself. Never rejects.
    */
-  fetch(row: RowName, version: Version, onPart: () => void): Promise<boolean>;
+  fetch(row: RowName, version: Version, onPart: () => void, isOverdue: boolean): Promise<boolean>;
   /** Returns the copy of the row that `fetch` has made, or undefined if there is none or it has been discarded. */
   fetched(row: RowName): Held<Uint8Array> | undefined;
 }
@@ -37,6 +38,12 @@ export const NO_UPLOADS: ReadonlyMap<RowName, Upload> = new Map();
 
 /** The progress of later attempts does not count, so a transaction that keeps losing its locks ends. */
 const MAX_PATIENT_ATTEMPTS = 3;
+
+/**
+ * How long a transaction waits for its lock to reach this node's own replica. One that has just restarted, or has missed a
+ * lease's entry, may not get it for seconds, while the key stays locked for the clients of all nodes.
+ */
+const OWN_REPLICA_MS = 100;
 
 export class WriteInParts implements InParts, OwnWrite {
   /** The large values that the last run of the transaction's commands has written, and that must be uploaded. */
@@ -48,6 +55,8 @@ export class WriteInParts implements InParts, OwnWrite {
   progressMs = -Infinity;
   attempts = 0;
   private readonly copied = new Set<RowName>();
+  /** When the present attempt first lacked each row. */
+  private readonly lackedMs = new Map<RowName, number>();
   private readonly deps: TransferDeps;
   private readonly lockedAt: ReadonlyMap<RowName, Version>;
 
@@ -74,6 +83,7 @@ export class WriteInParts implements InParts, OwnWrite {
     this.long?.end();
     this.long = undefined;
     this.slots.clear();
+    this.lackedMs.clear();
     this.deps.running.end(this, hasFailed);
   }
 
@@ -100,7 +110,11 @@ export class WriteInParts implements InParts, OwnWrite {
   }
 
   async fetch(row: RowName): Promise<void> {
-    if (await this.deps.fetch(row, this.lockedAt.get(row) as Version, this.noteProgress)) this.copied.add(row);
+    const nowMs = this.deps.nowMs();
+    const sinceMs = this.lackedMs.get(row) ?? nowMs;
+    this.lackedMs.set(row, sinceMs);
+    const version = this.lockedAt.get(row) as Version;
+    if (await this.deps.fetch(row, version, this.noteProgress, nowMs - sinceMs >= OWN_REPLICA_MS)) this.copied.add(row);
   }
 
   async upload(writes: Writes, { id }: RowLock): Promise<Writes | undefined> {

@@ -37,11 +37,11 @@ export const largeValuesModule = defineClusterModule({
       adopt: (upload) => uploads.adopt(upload),
       nowMs: () => coordinator.nowMs(),
       limit: () => copies.limit,
-      fetch: async (row, version, onPart) => {
+      fetch: async (row, version, onPart, isOverdue) => {
         const slot = slotOfRow(row);
         // A replica that is not behind gets the transaction's lock in a moment. And a node that is deleting slots which
         // it does not own might delete a copy too.
-        const waits = replica.isThere(slot) ? !copies.isBehind(slot) : replica.slotsToDrop > 0;
+        const waits = replica.isThere(slot) ? !isOverdue && !copies.isBehind(slot) : replica.slotsToDrop > 0;
         const { rowsCopied } = copies.counts;
         await (waits ? sleep(env.timers, COPY_WAIT_MS) : copies.bring(row, version, onPart));
         return !waits && copies.counts.rowsCopied > rowsCopied;

@@ -252,3 +252,20 @@ scenario('under a lease, a replica that has missed an upload fetches it when its
   assert.equal(await stage.ask(2, 'ZADD', 'z', '0', 'later'), ':1');
   assert.equal(await stage.ask(2, 'ZCARD', 'z'), `:${SIZE / 2 + 1}`);
 });
+
+scenario('a long write copies its key if its lock does not reach the own replica', async (seed) => {
+  const stage = await open(3, seed);
+  const [first, own] = stage.replicasOf('z') as [number, number];
+  await stage.ask(first, ...SCORES);
+  const { replica } = must(clusterOf(must(stage.machines[own]?.node, 'it serves')), 'a member');
+  const ask = replica.ask.bind(replica);
+  // A replica refuses like this after a crash.
+  mock.method(replica, 'ask', (...[request, epoch, answered]: Parameters<typeof ask>) => {
+    if (request.kind === 'accept' && request.row === rowOf('z')) answered({ kind: 'unable', reason: 'refused' });
+    else ask(request, epoch, answered);
+  });
+  mock.method(replica, 'answerNow', () => undefined);
+  const sinceMs = stage.nowMs;
+  assert.equal(await stage.ask(own, 'ZUNIONSTORE', 'z', '1', 'z'), `:${SIZE}`);
+  assert.ok(stage.nowMs - sinceMs < 250, `it took ${stage.nowMs - sinceMs} ms`);
+});
