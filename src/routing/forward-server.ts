@@ -50,7 +50,6 @@ import type { TransactionRunner } from './transaction-runner.ts';
 import { QUORUM } from '../repl/coordinator/level.ts';
 import { PARCEL_FORMAT } from './relay/parcel-codec.ts';
 import type { CommandRelay } from './relay/relay.ts';
-import type { NodeName } from '../cluster/swim-message.ts';
 
 export interface ForwardServerOptions {
   readonly handler: RowHandler;
@@ -99,7 +98,7 @@ export class ForwardServer implements ServedDeps {
     }
     // The payload is valid only during the call.
     const payload = pooledCopy(arrival.message.payload);
-    this.serveRequest(arrival.from, payload, 0, payload.length, answer);
+    this.serveRequest(arrival, payload, 0, payload.length, answer);
   };
 
   /** Serves a batch of requests. */
@@ -111,7 +110,7 @@ export class ForwardServer implements ServedDeps {
     const payload = pooledCopy(arrival.message.payload);
     for (let place = 0; place < batch.count; place++) {
       const answer: Answer = (said, method) => batch.answer(place, said, method);
-      this.serveRequest(arrival.from, payload, batch.start(place), batch.end(place), answer);
+      this.serveRequest(arrival, payload, batch.start(place), batch.end(place), answer);
     }
   };
 
@@ -165,7 +164,7 @@ export class ForwardServer implements ServedDeps {
   }
 
   /** Serves the forwarded request in payload[first, end). The caller must not change those bytes afterwards. */
-  private serveRequest(from: NodeName, payload: Uint8Array, first: number, end: number, answer: Answer): void {
+  private serveRequest(arrival: Arrival, payload: Uint8Array, first: number, end: number, answer: Answer): void {
     const { coordinator, isMember } = this.options;
     const tracked = isTracked(payload, first, end) ? readTracked(payload, first) : undefined;
     const start = tracked === undefined ? first : first + ENVELOPE_BYTES;
@@ -179,7 +178,7 @@ export class ForwardServer implements ServedDeps {
       return;
     }
     try {
-      this.dispatch(from, payload.subarray(start, end), tracked, answer);
+      this.dispatch(arrival, payload.subarray(start, end), tracked, answer);
     } catch (thrown) {
       if (!(thrown instanceof DamagedError)) throw thrown;
       answer(utf8(thrown.message), METHOD_FAILED);
@@ -190,13 +189,16 @@ export class ForwardServer implements ServedDeps {
    * Starts a forwarded request according to its first byte. Throws `DamagedError`, without having started anything, if
    * the request is malformed.
    */
-  private dispatch(from: NodeName, payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
+  private dispatch(arrival: Arrival, payload: Uint8Array, tracked: TrackedRequest | undefined, answer: Answer): void {
+    const { from, message } = arrival;
     switch (payload[0]) {
       case PARCEL_FORMAT:
         this.options.relay.serve(payload, answer, tracked);
         break;
       case ROW_OP_FORMAT:
-        this.transactions.steps.serve(payload, answer, (slot) => this.options.relay.leases?.advertise(slot, from));
+        this.transactions.steps.serve(payload, message.epoch, answer, (slot) =>
+          this.options.relay.leases?.advertise(slot, from),
+        );
         break;
       case QUESTION_FORMAT:
         this.answerLearner(decodeQuestion(payload), answer);
@@ -208,13 +210,13 @@ export class ForwardServer implements ServedDeps {
         this.options.runner.serve(payload, (commands) => this.resolve(commands), answer, tracked);
         break;
       default:
-        this.serveWrite(from, decodeForward(payload), tracked, answer);
+        this.serveWrite(arrival, decodeForward(payload), tracked, answer);
     }
   }
 
   /** Starts a command or an EXEC on one key. */
   private serveWrite(
-    from: NodeName,
+    { from, message }: Arrival,
     request: ForwardedRequest,
     tracked: TrackedRequest | undefined,
     answer: Answer,
@@ -227,7 +229,7 @@ export class ForwardServer implements ServedDeps {
       return;
     }
     this.options.relay.leases?.advertise(slotOfRow(row), from);
-    if (!this.forwarder.takesForwarded(slotOfRow(row))) {
+    if (!this.forwarder.takesForwarded(slotOfRow(row), message.epoch)) {
       answer(NOT_BEGUN);
       return;
     }

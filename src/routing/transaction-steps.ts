@@ -55,8 +55,8 @@ export class TransactionSteps implements OpTaskDeps {
     this.startSoon(new OpTask(this, { row, op, deadlineMs, ended }));
   }
 
-  /** Serves a step that another node has forwarded. `advertise` tells that node of a lease on the step's slot. */
-  serve(payload: Uint8Array, answer: Answer, advertise: (slot: number) => void): void {
+  /** Serves a step that another node has forwarded in `epoch`. `advertise` tells that node of a lease on the step's slot. */
+  serve(payload: Uint8Array, epoch: number, answer: Answer, advertise: (slot: number) => void): void {
     let request: ReturnType<typeof decodeRowOp>;
     try {
       request = decodeRowOp(Buffer.from(payload));
@@ -68,7 +68,7 @@ export class TransactionSteps implements OpTaskDeps {
     const { row, op, leftMs, asker: learner } = request;
     const { coordinator } = this;
     advertise(slotOfRow(row));
-    if (!this.options.forwarder.takesForwarded(slotOfRow(row))) {
+    if (!this.options.forwarder.takesForwarded(slotOfRow(row), epoch)) {
       answer(NOT_BEGUN);
       return;
     }

@@ -183,10 +183,15 @@ export class Forwarder implements Asker<Underway> {
     return late ?? view.self;
   }
 
-  /** Whether this node should run the writes in `slot` that others forward. A late node leaves them to its stand-in. */
-  takesForwarded(slot: number): boolean {
+  /**
+   * Whether this node should run a write in `slot` that another has forwarded in `epoch`. A late node leaves it to its stand-in.
+   * A sender that has not heard of the slot's move may have chosen the former coordinator, which would outbid the present one.
+   */
+  takesForwarded(slot: number, epoch: number): boolean {
     const { view } = this;
-    return this.mayCoordinate(slot) && (!view.isLate(view.self) || this.coordinatorOf(slot) === view.self);
+    if (!this.mayCoordinate(slot)) return false;
+    const isUninformed = epoch < (view.topology?.epoch ?? 0) && view.replicas(slot).incoming.length > 0;
+    return (!isUninformed && !view.isLate(view.self)) || this.coordinatorOf(slot) === view.self;
   }
 
   /**

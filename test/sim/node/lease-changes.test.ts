@@ -1,7 +1,8 @@
-/** Writes wait only briefly for a lease that ends, or that cannot open any more. */
+/** Writes wait only briefly when their slot passes to another node, as a lease ends or a move begins. */
 
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import type { SlotEntry } from '../../../src/cluster/slot-stretches.ts';
 import { isJournalRow } from '../../../src/keyspace/rows/row-name.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
@@ -58,3 +59,18 @@ scenario('a wide lease gives up its opening when its home slot begins to move', 
   assert.match(String(await stage.loop.settle(reply)), /^\[:/);
   assert.ok(stage.nowMs - sinceMs < SOON_MS, `it took ${stage.nowMs - sinceMs} ms`);
 });
+
+scenario(
+  'a replica that does not coordinate a moving slot declines a node that has not heard of the move',
+  async (seed) => {
+    const stage = await calmStage(seed);
+    const { keeper, forwarder } = partsOf(stage, 0);
+    const isOthers = ({ replicas }: SlotEntry, slot: number): boolean =>
+      replicas.incoming.length > 0 && forwarder.coordinatorOf(slot) !== keeper.self;
+    const movingSlot = (): number => keeper.topology?.slots.findIndex(isOthers) ?? -1;
+    stage.machines[3]?.start();
+    await stage.until(() => movingSlot() >= 0, 'a slot moves', 1);
+    const takes = (epoch: number): boolean => forwarder.takesForwarded(movingSlot(), epoch);
+    assert.deepEqual([takes(keeper.epoch - 1), takes(keeper.epoch)], [false, true]);
+  },
+);
