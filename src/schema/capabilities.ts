@@ -116,6 +116,8 @@ const FIRST_RELEASE = {
   'brief-decisions': 'next',
   /** Takes commands in the compact form, and returns their effects with their replies: routing/codecs/run-codec.ts. */
   effects: 'next',
+  /** Takes the request for a part of a collection while it is reading the one before: repl/replica/copy-source.ts. */
+  'copy-ahead': 'next',
   /** Answers TIME, and accepts stamps by the cluster's time: cluster/time-rounds.ts. */
   'cluster-time': 'next',
   ...FAMILY_FEATURES,

@@ -7,6 +7,7 @@
  *           ─▶ if the peer has missed only a few deltas, it gets those; releases without DELTAS rely on that
  *           ─▶ otherwise a cursor is opened on a snapshot of the elements
  * next ─▶ the following elements; the cursor is closed after the last part, or when it has been idle too long
+ *         with the capability `copy-ahead`, a peer may ask for a part before it has the one before
  *
  * COPY request   u8 1 open | oldest version wanted | version that the peer has, or zero | name of the row
  *                u8 2 next | u32 number of the copy | u32 number of the part, from 1
@@ -187,6 +188,8 @@ interface OpenCopy {
   /** The number of the next part to send. */
   part: number;
   idle: Timer;
+  /** Resolves when the parts that were asked for so far have been read. */
+  read: Promise<unknown>;
 }
 
 export class CopySource {
@@ -254,7 +257,7 @@ export class CopySource {
     const steps = new CellElements(store, head, head.length, generation, () => {}).everyStep({ rests: true });
     this.last = (this.last + 1) >>> 0;
     const copy = this.last;
-    const shown = { steps, part: 1, idle: this.idleTimer(copy) };
+    const shown = { steps, part: 1, idle: this.idleTimer(copy), read: Promise.resolve() };
     this.shown.set(copy, shown);
     await new Promise<void>((resolve) => this.deps.whenDurable(sequence, resolve));
     const writer = new ByteWriter().u8(ELEMENTS).u32(copy).raw(versionBytes(version)).block(state);
@@ -267,7 +270,11 @@ export class CopySource {
     shown.part++;
     shown.idle.cancel();
     shown.idle = this.idleTimer(copy);
-    return await this.writePart(copy, shown, new ByteWriter());
+    const write = (): Promise<Uint8Array | Failed> => this.writePart(copy, shown, new ByteWriter());
+    // A part that follows a failed one fails too, since its cursor has lost elements.
+    const written = shown.read.then(write);
+    shown.read = written;
+    return await written;
   }
 
   private async writePart(copy: number, { steps }: OpenCopy, writer: ByteWriter): Promise<Uint8Array | Failed> {

@@ -36,6 +36,8 @@ export interface RowSource {
   readonly isLate: boolean;
   /** Whether it runs a release that does not answer DELTAS. */
   readonly isOutdated: boolean;
+  /** Whether it may be asked for two parts of a copy at a time. */
+  readonly readsAhead?: boolean;
 }
 
 /** Returns the other replicas of a slot, the prompt ones first. */
@@ -50,6 +52,7 @@ export function sourcesOf(view: ClusterView, slot: number): RowSource[] {
       isSpared: (spared & tally.bitOf(id)) !== 0,
       isLate: view.isLate(id),
       isOutdated: !view.supports(id, 'corrections'),
+      readsAhead: view.supports(id, 'copy-ahead'),
     }));
 }
 

@@ -122,6 +122,13 @@ interface Source {
   readonly id: MemberId;
   /** Until this time, the copy gives this replica up as soon as it is late. */
   readonly restartsUntilMs: number;
+  readonly readsAhead: boolean;
+}
+
+/** The answer to the request for a part, and how long it has taken. */
+interface AskedPart {
+  readonly bytes: Uint8Array | undefined;
+  readonly tookMs: number;
 }
 
 /** The progress of fetching one row. */
@@ -462,11 +469,11 @@ export class RowCopies {
     const { env, settle } = this.options;
     const sources = this.options.sources(copy.row);
     let damaged = 0;
-    for (const [i, { id: from }] of sources.entries()) {
+    for (const [i, { id: from, readsAhead = false }] of sources.entries()) {
       const hasNext = sources.slice(i + 1).some(({ isSpared }) => !isSpared);
       const restartsUntilMs = hasNext ? monotonicMs(env.clock) + RESTART_WITHIN_MS : 0;
       try {
-        if (await this.copyFrom({ id: from, restartsUntilMs }, copy)) {
+        if (await this.copyFrom({ id: from, restartsUntilMs, readsAhead }, copy)) {
           await this.follow(copy);
           copy.isFilled = true;
         }
@@ -506,8 +513,8 @@ export class RowCopies {
     const cells = this.options.cellsAhead({ head, headLength: head.length }, opened.version);
     copy.cells = cells;
     cells.begin();
-    const { clock } = this.options.env;
     let part: CopyPart = opened;
+    let ahead: Promise<AskedPart> | undefined;
     let waitedMs = 0;
     for (let next = 1; ; next++) {
       for (const { tag, key, value } of part.elements) cells.add(tag, key, value);
@@ -517,9 +524,11 @@ export class RowCopies {
       if (part.isLast) break;
       await this.pause(waitedMs);
       if (copy.isOver) return false;
-      const askedMs = monotonicMs(clock);
-      const bytes = await this.ask(from, { kind: 'next', copy: opened.copy, part: next });
-      waitedMs = monotonicMs(clock) - askedMs;
+      const asked = ahead ?? this.askPart(from, opened.copy, next);
+      // Writes may wait for the copy, and with long round trips it would spend most of its time waiting too.
+      ahead = from.readsAhead && isLong(waitedMs) ? this.askPart(from, opened.copy, next + 1) : undefined;
+      const { bytes, tookMs } = await asked;
+      waitedMs = tookMs;
       if (bytes === undefined || copy.isOver) return false;
       part = decodePart(bytes);
     }
@@ -540,8 +549,15 @@ export class RowCopies {
    */
   private async pause(waitedMs = 0): Promise<void> {
     const { env, store } = this.options;
-    const pauseMs = Math.max(waitedMs > 2 * PART_PAUSE_MS ? 0 : PART_PAUSE_MS, store.writeDelayMs);
+    const pauseMs = Math.max(isLong(waitedMs) ? 0 : PART_PAUSE_MS, store.writeDelayMs);
     if (pauseMs > 0) await sleep(env.timers, pauseMs);
+  }
+
+  private async askPart(from: Source, copy: number, part: number): Promise<AskedPart> {
+    const { clock } = this.options.env;
+    const askedMs = monotonicMs(clock);
+    const bytes = await this.ask(from, { kind: 'next', copy, part });
+    return { bytes, tookMs: monotonicMs(clock) - askedMs };
   }
 
   private ask({ id, restartsUntilMs }: Source, request: CopyRequest): Promise<Uint8Array | undefined> {
@@ -586,4 +602,8 @@ export class RowCopies {
       else this.options.env.timers.after(retryMs.STEP, done);
     }
   }
+}
+
+function isLong(roundTripMs: number): boolean {
+  return roundTripMs > 2 * PART_PAUSE_MS;
 }

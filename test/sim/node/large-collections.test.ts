@@ -3,7 +3,10 @@
  */
 
 import assert from 'node:assert/strict';
+import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
 import { Prng } from '../prng.ts';
+import { clusterOf } from './inside-repair.ts';
+import { rowOf } from './inside.ts';
 import type { Machine } from './machine.ts';
 import { scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
@@ -400,4 +403,17 @@ scenario('WATCH notes large collections for its own client at every node', async
     assert.equal(await stage.askAll(index, [watch, ['SADD', 'set:2', `new:${index}`], ...exec]), 'nil');
   }
   assert.deepEqual(stage.violations, []);
+});
+
+scenario('with long round trips, a replica copies two parts of a collection in each', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, appendfsync: 'everysec' })).withFastDisks();
+  const [roundTripMs, parts] = [10, 20];
+  await stage.ask(0, 'RPUSH', 'list', ...Array.from({ length: 1_000 * parts }, (_, i) => `${i}`));
+  await stage.loop.advance(1_000);
+  stage.network.faults.baseUs = 500 * roundTripMs;
+  const { copies } = clusterOf(stage.machines[1] as Machine);
+  const sinceMs = stage.nowMs;
+  assert.equal(typeof (await stage.loop.settle(copies.bring(rowOf('list'), ZERO_VERSION))), 'object');
+  const roundTrips = (stage.nowMs - sinceMs) / roundTripMs;
+  assert.ok(roundTrips < 0.75 * parts, `it took ${roundTrips} round trips`);
 });
