@@ -134,6 +134,8 @@ export class Bus {
   readonly onEpoch = new Emitter<[from: NodeName, epoch: number]>();
   /** Called with the address of each call that has found a node of another cluster. */
   readonly onForeign = new Emitter<[address: string]>();
+  /** Emitted when a connection has changed its carrier, before which its messages may have been held up. */
+  readonly onDetour = new Emitter();
   readonly delays: PeerDelays;
   readonly detours: Detours;
   private readonly options: BusOptions;
@@ -572,7 +574,10 @@ export class Bus {
       atTickEnd: (run) => this.options.env.timers.atTickEnd(run),
       arrived: (peer, inbound, message) => this.arrived(peer, inbound, message),
       seekDetour: (peer) => this.detours.seek(peer),
-      moved: (peer) => this.detours.moved(peer),
+      moved: (peer) => {
+        this.detours.moved(peer);
+        this.onDetour.emit();
+      },
       canSpare: (peer) => this.canSpare(peer),
       healthChanged: (peer) => this.healthChanged(peer.name, peer.isHealthy),
     };

@@ -58,6 +58,9 @@ import { WaitPasses } from './wait-passes.ts';
 /** How often to look for rows that are due to be polled, while there are any. */
 const LOOK_MS = 100;
 
+/** A row whose notice may be lost is polled after this long, so that the reports of several replicas lead to one poll. */
+const FIRST_LOOK_MS = 10;
+
 /**
  * The tries of a command follow one another, and each is a replicated write. So the types of keys that are probably
  * missing are read first, KEYS_AT_ONCE in parallel, and only existing keys are tried. With more than FEW_KEYS keys,
@@ -107,6 +110,7 @@ export class ClusterWaits implements SharedWaits {
   private isFinishing = false;
   private handedOutMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined = undefined;
+  private lookAtMs = 0;
 
   constructor(options: { server: Server; rows: ClusterRunner; watch: RowWatch }) {
     this.server = options.server;
@@ -322,6 +326,13 @@ export class ClusterWaits implements SharedWaits {
     if (!this.blocked.table.has(row)) return;
     this.polls.set(row, Math.min(this.polls.get(row) ?? Infinity, monotonicMs(this.server.env.clock) + delayMs));
     this.lookSoon();
+  }
+
+  /** Like `poll`, for a row that may have been written without a notice. */
+  pollSoon(row: RowName): void {
+    if (!this.blocked.table.has(row)) return;
+    this.lookSoon(FIRST_LOOK_MS);
+    this.poll(row);
   }
 
   /** Resolves when every element that has been taken is back in its row, or its client has had time to record it. */
@@ -546,8 +557,12 @@ export class ClusterWaits implements SharedWaits {
 
   // --- polls -------------------------------------------------------------------------------------------------------
 
-  private lookSoon(): void {
-    this.timer ??= this.server.env.timers.after(LOOK_MS, () => {
+  private lookSoon(delayMs = LOOK_MS): void {
+    const atMs = monotonicMs(this.server.env.clock) + delayMs;
+    if (this.timer !== undefined && this.lookAtMs <= atMs) return;
+    this.timer?.cancel();
+    this.lookAtMs = atMs;
+    this.timer = this.server.env.timers.after(delayMs, () => {
       this.timer = undefined;
       this.look();
     });

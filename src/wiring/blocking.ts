@@ -20,12 +20,14 @@ export const blockingModule = defineClusterModule({
       nowMs: () => monotonicMs(env.clock),
       want: (rows, durationMs) => needs.feeds.interest.want(rows, durationMs),
       isAwaited: (row) => waits.isAwaited(row),
-      poll: (row) => waits.poll(row),
+      poll: (row) => waits.pollSoon(row),
     });
     const waits = new ClusterWaits({ server, rows: needs.runner.runner, watch });
     hooks.provide(SHARED_WAITS, waits);
     // A node that fails may owe the notices of its last writes.
     keeper.onLateness(() => watch.checkAll());
+    // A subscription that a cut link has held up may have missed a write.
+    bus.onDetour.listen(() => watch.checkAll());
     bus.onHealth((_name, isHealthy) => {
       if (isHealthy) waits.askAgain();
       else watch.checkAll();

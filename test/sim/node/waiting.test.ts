@@ -1,6 +1,7 @@
 /** Blocked clients in a cluster cost no work while nothing changes, and no fault loses their wake-up. */
 
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { LEASE_NEWS } from '../../../src/repl/lease/lease-message.ts';
 import { must } from '../../../src/util/assert.ts';
 import { together } from './company.ts';
@@ -181,6 +182,24 @@ scenario('a wake-up arrives although the leaseholder pauses before it says that 
   machineAt(stage, 1).pause();
   clusterAt(stage, 0).keeper.probe(clusterAt(stage, 1).keeper.self);
   await assertWoken(stage, waiting, 200);
+});
+
+scenario('a detour makes up for a notice before the next periodic check', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, appendfsync: 'everysec', takesDetours: true })).withFastDisks();
+  const [waiting] = (await block(stage, 0, (key) => stage.replicasOf(key)[0] === 1)) as [Waiting];
+  dropNotices(stage, 1, ROW_CHANGED.number);
+  const { bus, keeper } = clusterAt(stage, 0);
+  const requests = mock.method(bus, 'request');
+  await stage.until(
+    () => requests.mock.calls.some((call) => call.arguments[1].method === CHECK_ROWS.number),
+    'a check is made',
+    1,
+  );
+  await stage.loop.advance(10);
+  await stage.ask(1, ...waiting.wake);
+  stage.network.cut(machineName(0), machineName(1));
+  keeper.probe(clusterAt(stage, 1).keeper.self);
+  await assertWoken(stage, waiting, 60);
 });
 
 scenario('the death of a proposer makes up for its notice before the next periodic check', async (seed) => {
