@@ -25,7 +25,8 @@ const PATIENCES = {
 
 /**
  * A lock of this age, in patiences, may be the late effect of a hedged request, whose transaction has ended and will never
- * remove it. That is looked into at once, while the request keeps its place in the queue.
+ * remove it. That is looked into at once, while the request keeps its place in the queue. For a lock that is only older than a
+ * transaction should be, it is after one patience.
  */
 const LEFTOVER_PATIENCES = 8;
 
@@ -120,6 +121,8 @@ export class LockWaiters {
       };
       waiter.timer = timers.after(patienceMs, () => {
         if (lock !== undefined) this.holders.probe(lock);
+        const isFirst = lock !== undefined && this.rows.get(row)?.[0] === waiter;
+        if (isFirst && this.holders.ageMs(lock) > PATIENCES.transaction * patienceMs) this.onOldLock.emit(row, lock);
         waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
       });
     });

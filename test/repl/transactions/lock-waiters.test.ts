@@ -20,3 +20,18 @@ function probesAtOnce(ageMs: number): number {
 void test('the node of a lock is probed at once only if its transaction has had its time', () => {
   assert.deepEqual([probesAtOnce(MIN_PATIENCE_MS), probesAtOnce(4 * MIN_PATIENCE_MS)], [0, 1]);
 });
+
+void test('the record of a lock that has outlasted its transaction is read after one patience', () => {
+  const timers: (() => void)[] = [];
+  const waiters = new LockWaiters(
+    { after: (_ms, run) => (timers.push(run), { cancel: () => undefined }) },
+    { topology: undefined, isHealthy: () => true, isLate: () => false, patienceMs: () => 0, onLateness: () => {} },
+    { isGone: () => false, probe: () => undefined, ageMs: () => 4 * MIN_PATIENCE_MS },
+  );
+  let reads = 0;
+  waiters.onOldLock.listen(() => reads++);
+  void waiters.wait('row', 'transaction', 5_000, LOCK);
+  assert.equal(reads, 0);
+  timers.shift()?.();
+  assert.equal(reads, 1);
+});
