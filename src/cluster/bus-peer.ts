@@ -632,6 +632,8 @@ export class BusPeer implements ConnectionPeer, TimedPeer, BusPort<Ended | Bundl
     }
     if (this.heardMs > this.doubtedMs) this.doubtedMs = Number.POSITIVE_INFINITY;
     if (silentMs >= PROMPT_MS) this.seekDetour();
+    // A peer that became unhealthy without having been late would keep the requests that were sent just before.
+    if (silentMs >= PROMPT_MS && this.isHealthy && this.host.hasSpareReplica()) this.pingTimed();
     if (silentMs >= UNHEALTHY_MS) this.updateHealth();
     this.identifyRelease();
     if (this.backlog.round(nowMs)) this.probeBacklog();

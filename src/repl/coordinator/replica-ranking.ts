@@ -93,12 +93,12 @@ export class ReplicaRanking {
     latency.deviationMs += (Math.abs(error) - latency.deviationMs) * DEVIATION_GAIN;
   }
 
-  /** Returns how long to wait for these replicas before asking others too. A late one is not waited for. */
+  /** Returns how long to wait for these replicas before asking others too. A late or unhealthy one is not waited for. */
   hedgeAfterMs(members: readonly MemberId[]): number {
     let longest = MIN_HEDGE_MS;
     for (let i = 0; i < members.length; i++) {
       const member = members[i] as MemberId;
-      if (this.view.isLate(member)) continue;
+      if (this.view.isLate(member) || !this.view.isHealthy(member)) continue;
       const latency = this.latencies.get(member);
       const ms =
         latency === undefined

@@ -37,6 +37,9 @@ const MAX_FORGIVEN = 2;
 /** How long one member may take to answer. It may have to read from disk. */
 export const ROUND_TIMEOUT_MS = 5_000;
 
+/** Each round gives a late member this many times as long as the one before. */
+const LATE_BACKOFF = 3;
+
 /** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
 const LOCKS_AT_ONCE = 256;
 
@@ -205,12 +208,13 @@ export class SlotQuorums {
         failed.clear();
         byMember = this.plans.of(topology.slots, slots, failed) as QuorumPlan;
       }
-      const options = { epoch: topology.epoch, timeoutMs: ROUND_TIMEOUT_MS };
       const answers = await Promise.all(
         [...byMember].map(async ([member, ranges]) => {
           // A member that is late already was chosen for want of another.
+          const isLate = member !== this.view.self && this.view.isLate(member);
+          const timeoutMs = isLate ? this.lateTimeoutMs(member, round) : ROUND_TIMEOUT_MS;
           const untilLate = !hasHedged && !this.view.isLate(member);
-          const answer = await question(member, ranges, { ...options, untilLate });
+          const answer = await question(member, ranges, { epoch: topology.epoch, timeoutMs, untilLate });
           if (answer === undefined) failed.add(member);
           return answer && { plain: answer.plain, locks: answer.locks, digests: answer.digests, ranges };
         }),
@@ -219,6 +223,11 @@ export class SlotQuorums {
       if (given.length === answers.length) return given;
     }
     return undefined;
+  }
+
+  /** The other choice may have been late by mistake, so it is worth planning again soon. */
+  private lateTimeoutMs(member: MemberId, round: number): number {
+    return Math.min(2 * this.view.patienceMs(member) * LATE_BACKOFF ** round, ROUND_TIMEOUT_MS);
   }
 
   private backOff(ms: number): Promise<void> {

@@ -18,3 +18,11 @@ void test('a read waits little longer than a steady replica takes, and longer fo
   assert.equal(Math.round(ranking.hedgeAfterMs([2])), 20);
   assert.ok(ranking.hedgeAfterMs([3]) > 50 && ranking.hedgeAfterMs([3]) < 70);
 });
+
+void test('a read does not wait for an unhealthy replica, however slow its last answers were', (t) => {
+  const view = new BenchView(threeMembers());
+  const ranking = new ReplicaRanking({ ...testEnv({ timers: realTimers }), random: new Prng(1), view });
+  ranking.took(2, 200);
+  t.mock.method(view, 'isHealthy', () => false);
+  assert.ok(ranking.hedgeAfterMs([2]) < 10);
+});

@@ -122,6 +122,28 @@ scenario('a node that has noticed nothing forwards no write to a coordinator tha
   assert.equal(keeper.standsBack(member), false);
 });
 
+scenario('a silent node is late before it is unhealthy, also for a node that has asked it nothing', async (seed) => {
+  const { stage, first, machine } = await cast(seed);
+  const member = clusterOf(machine(first)).keeper.self;
+  const others = stage.machines.filter((each) => each !== machine(first)).map((each) => clusterOf(each).keeper);
+  machine(first).pause();
+  await stage.until(() => others.every((view) => view.isLate(member)), 'all find it late', 1);
+  assert.ok(others.every((view) => view.isHealthy(member)));
+});
+
+scenario('a count does not wait for a late replica that it has needed, once another is prompt again', async (seed) => {
+  const { stage, first, second, origin, machine } = await cast(seed);
+  const { keeper } = clusterOf(machine(origin));
+  const [paused, slandered] = [first, second].map((index) => clusterOf(machine(index)).keeper.self);
+  const untilMs = stage.nowMs + 5 * ROUND_TRIP_MS;
+  mock.method(keeper, 'isLate', (id: number) => id === paused || (id === slandered && stage.nowMs < untilMs));
+  const isHealthy = keeper.isHealthy.bind(keeper);
+  // This makes the first plan choose the paused one of the two.
+  mock.method(keeper, 'isHealthy', (id: number) => isHealthy(id) && (id !== slandered || stage.nowMs >= untilMs));
+  machine(first).pause();
+  assert.equal(await promptly(stage, () => stage.ask(origin, 'DBSIZE')), ':0');
+});
+
 scenario('a write that has waited for one patience has its coordinator probed at the next check', async (seed) => {
   const { stage, first, origin, machine } = await cast(seed);
   const { coordinator, keeper } = clusterOf(machine(first));
