@@ -23,7 +23,7 @@ import { slotOfRow, type RowName } from '../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../repl/register/register-deps.ts';
 import { FENCE, LOOK, LOOK_BY_REFERENCE, type RowOp, type RowOpResult } from '../repl/transactions/row-op.ts';
 import type { RowLock } from '../keyspace/state/row-lock.ts';
-import { LockWaiters } from '../repl/transactions/lock-waiters.ts';
+import { type LocksElsewhere, LockWaiters } from '../repl/transactions/lock-waiters.ts';
 import { isLockedState, lockOfState } from '../keyspace/state/row-state.ts';
 import { type RowAffinity, AFFINITY, type RowFacts } from '../repl/transactions/row-affinity.ts';
 import { Transactions, type TransactionDeps } from '../repl/transactions/transaction.ts';
@@ -93,11 +93,7 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       options.view,
       this.holders,
       (row, ended) => options.waits.during('lock', keyText(bytesOf(row), row.length), ended),
-      (row, written) =>
-        this.coordinator.history?.follow(row, ({ value }) => {
-          if (this.forwarder.coordinatorOf(slotOfRow(row)) !== this.view.self)
-            written(isLockedState(value) ? lockOfState(value) : undefined);
-        }),
+      this.locksElsewhere(),
     );
     this.steps = new TransactionSteps({ ...options, waiters: this.waiters });
     const { store, peers } = options;
@@ -110,6 +106,26 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
       endLock: (row, lock) => void met.end(row, lock),
       watchLock: (row, lock) => void met.watch(row, lock),
     });
+  }
+
+  private locksElsewhere(): LocksElsewhere {
+    const { coordinator, forwarder, view } = this;
+    // Under a lease, the locks that woken transactions take would only hold up its rounds.
+    const isElsewhere = (row: RowName): boolean =>
+      forwarder.leases?.leaseholderOf(slotOfRow(row)) === undefined &&
+      forwarder.coordinatorOf(slotOfRow(row)) !== view.self;
+    const lockOn = (state: Uint8Array | undefined): RowLock | undefined =>
+      isLockedState(state) ? lockOfState(state) : undefined;
+    return {
+      look(row, seen) {
+        const held = isElsewhere(row) ? coordinator.held(row) : undefined;
+        if (held !== undefined) seen(lockOn(held.value));
+      },
+      follow: (row, seen) =>
+        coordinator.history?.follow(row, ({ value }) => {
+          if (isElsewhere(row)) seen(lockOn(value));
+        }),
+    };
   }
 
   // --- TransactionDeps ---------------------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ import { SHARED_CHANGES } from '../dispatch/pubsub/tracking-feed.ts';
 import { hook } from '../util/hooks.ts';
 
 /** The replica is built after the feeds, to which it reports its writes. */
-export const PENDING_ENTRIES = hook<{ readonly pendingRows: readonly RowName[] }>('pending entries', 'cluster');
+export const PENDING_ENTRIES = hook<{ readonly overdueRows: readonly RowName[] }>('pending entries', 'cluster');
 
 export const feedsModule = defineClusterModule({
   name: 'feeds',
@@ -67,7 +67,7 @@ export const feedsModule = defineClusterModule({
     peers.hear(WANT_ROWS, (wanted, from) => interest.onWant(from, wanted));
     peers.hear(ROW_CHANGED, ({ row, type }) => heard(row, type));
     peers.serve(CHECK_ROWS, (sent, { from }) => {
-      const undecided = [...state.locked.select(() => true).keys(), ...journals().pendingRows];
+      const undecided = [...state.locked.select(() => true).keys(), ...journals().overdueRows];
       return interest.onCheck(from === peers.self ? undefined : from, sent, undecided);
     });
     peers.serve(FOLLOW, (durationMs, { from }) => feed.onFollow(from, durationMs));

@@ -33,7 +33,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
-import { type Timers, tickEnd } from '../../env/env.ts';
+import { type Clock, monotonicMs, type Timers, tickEnd } from '../../env/env.ts';
 import type { SlotRange } from './slot-list.ts';
 import { isJournalRow, journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -61,6 +61,9 @@ import { distinctReplicas } from '../../cluster/replicas.ts';
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 256;
 
+/** A leaseholder normally reports the outcome of an entry within this time, which includes its delay of the notice. */
+const OUTCOME_MS = 20;
+
 const slotState = { UNKNOWN: 0, FREE: 1, OPEN: 2 } as const;
 
 interface Open {
@@ -74,6 +77,8 @@ interface Open {
   /** Whether it was read from the store. Its holder may then have opened it for other slots, in an earlier topology. */
   readonly isRestored: boolean;
   pending: Entry | undefined;
+  /** When the latest state was accepted. */
+  acceptedMs: number;
   /** The last pending entry that was known to be chosen, but could not be written to the rows. */
   unwritable?: Entry;
   /** The last entry that was written to the rows. It is not pending again if its state is proposed again. */
@@ -95,6 +100,7 @@ export interface ReplicaJournalsDeps extends EntryRowsDeps {
   readonly hooks: Hooks;
   readonly values: DurableValues;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
+  readonly clock: Clock;
   readonly promises: PromiseTable;
   readonly claims: ClaimTable;
   readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs' | 'self'>;
@@ -307,9 +313,11 @@ export class ReplicaJournals implements RowListener {
     return this.open.get(home)?.pending;
   }
 
-  /** The rows that the pending entries write. */
-  get pendingRows(): RowName[] {
-    return [...this.open.values()].flatMap(({ pending }) => [...(pending?.writes.keys() ?? [])]);
+  /** The rows of the pending entries whose outcome should have been known by now. */
+  get overdueRows(): RowName[] {
+    const dueMs = monotonicMs(this.deps.clock) - OUTCOME_MS - this.deps.view.remoteRttMs();
+    const overdue = [...this.open.values()].filter(({ acceptedMs }) => acceptedMs <= dueMs);
+    return overdue.flatMap(({ pending }) => [...(pending?.writes.keys() ?? [])]);
   }
 
   /** Returns the id of the open journal that is stored in this slot, if there is one. */
@@ -632,9 +640,11 @@ export class ReplicaJournals implements RowListener {
       const isSame =
         last !== undefined && equalVersions(before?.pending?.version ?? ZERO_VERSION, versionOfEntry(last));
       const pending = isSame ? before?.pending : last === undefined ? undefined : decodeEntry(last);
-      if (before !== undefined && equalVersions(before.id, id))
+      const acceptedMs = monotonicMs(this.deps.clock);
+      if (before !== undefined && equalVersions(before.id, id)) {
         before.pending = equalVersions(before.written, pending?.version ?? ZERO_VERSION) ? undefined : pending;
-      else {
+        before.acceptedMs = acceptedMs;
+      } else {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
         const { timers, view } = this.deps;
@@ -649,6 +659,7 @@ export class ReplicaJournals implements RowListener {
           id,
           slots,
           pending,
+          acceptedMs,
           written: ZERO_VERSION,
           isLeft: false,
           isRestored,

@@ -211,6 +211,7 @@ export class Replica {
       hooks: options.hooks ?? new Hooks(),
       values: options.values ?? new PassingValues(),
       timers: env.timers,
+      clock: env.clock,
       rows: this.rows,
       promises: this.promises,
       claims: this.claims,

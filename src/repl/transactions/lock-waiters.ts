@@ -52,11 +52,15 @@ export interface Holders {
 /** Is told of each wait as it begins. */
 type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
 
-/**
- * Reports the row's lock whenever this replica stores a write of it while another node coordinates the row, until the returned
- * function is called.
- */
-type Follow = (row: RowName, written: (lock: RowLock | undefined) => void) => (() => void) | undefined;
+type Seen = (lock: RowLock | undefined) => void;
+
+/** Reports the lock on this replica's copy of a row, but only while another node coordinates the row. */
+export interface LocksElsewhere {
+  /** Does so now, if the copy is in memory. */
+  look(row: RowName, seen: Seen): void;
+  /** Does so after each write, until the returned function is called. */
+  follow(row: RowName, seen: Seen): (() => void) | undefined;
+}
 
 export class LockWaiters {
   readonly onOldLock = new Emitter<[row: RowName, lock: RowLock]>();
@@ -67,7 +71,7 @@ export class LockWaiters {
   /** The rows with waiters whose lock this node is removing. */
   private readonly releasing = new Set<RowName>();
   private readonly observe: Observe;
-  private readonly follow: Follow;
+  private readonly elsewhere: LocksElsewhere | undefined;
   private readonly unfollow = new Map<RowName, (() => void) | undefined>();
 
   constructor(
@@ -75,9 +79,9 @@ export class LockWaiters {
     view: LockWaiters['view'],
     holders: Holders,
     observe: Observe = () => undefined,
-    follow: Follow = () => undefined,
+    elsewhere?: LocksElsewhere,
   ) {
-    this.follow = follow;
+    this.elsewhere = elsewhere;
     this.observe = observe;
     this.timers = timers;
     this.view = view;
@@ -109,7 +113,7 @@ export class LockWaiters {
     const ended = new Promise<boolean>((resolve) => {
       const waiter: Waiter = { lock, ended: resolve, timer: undefined };
       const waiters = this.rows.get(row);
-      if (waiters === undefined) this.open(row, waiter);
+      if (waiters === undefined) this.rows.set(row, [waiter]);
       else waiters.push(waiter);
       const giveUp = (): void => {
         this.leave(row, waiter);
@@ -124,6 +128,7 @@ export class LockWaiters {
         const isFirst = lock !== undefined && this.rows.get(row)?.[0] === waiter;
         if (isFirst && this.holders.ageMs(lock) > PATIENCES.transaction * patienceMs) this.onOldLock.emit(row, lock);
         waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
+        this.followElsewhere(row);
       });
     });
     this.observe(row, ended);
@@ -145,13 +150,15 @@ export class LockWaiters {
     this.endAll(row, true);
   }
 
-  private open(row: RowName, first: Waiter): void {
-    this.rows.set(row, [first]);
+  /** This costs a lookup for each write of the row, so it begins only once a wait has lasted. */
+  private followElsewhere(row: RowName): void {
+    if (this.unfollow.has(row)) return;
     const written = (now: RowLock | undefined): void => {
       const isAwaited = ({ lock }: Waiter): boolean => lock !== undefined && now !== undefined && isSameLock(lock, now);
       if (this.rows.get(row)?.some(isAwaited) === false) this.wake(row);
     };
-    this.unfollow.set(row, this.follow(row, written));
+    this.unfollow.set(row, this.elsewhere?.follow(row, written));
+    this.elsewhere?.look(row, written);
   }
 
   private close(row: RowName): void {

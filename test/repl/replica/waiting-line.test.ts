@@ -8,7 +8,7 @@ void test('a request that joins an old queue has the journal closed as soon as o
   let requests = 0;
   let refusals = 0;
   const line = new WaitingLine(loop.life(), 0, () => requests++);
-  const waiter = { again: () => undefined, giveUp: () => void refusals++ };
+  const waiter = { again: () => undefined, giveUp: () => refusals++ };
   line.add(waiter);
   await loop.advance(650);
   requests = 0;

@@ -196,7 +196,7 @@ scenario(
     const world = transactionsAt(stage, next);
     await stage.loop.settle(world.change(rowOf('k'), { kind: 'apply', lock, write: undefined }, world.nowMs() + 1_000));
     assert.equal(isAnswered, false);
-    await stage.loop.advance(MIN_PATIENCE_MS);
+    await stage.loop.advance(1.5 * MIN_PATIENCE_MS);
     assert.equal(isAnswered, true);
   },
 );

@@ -180,6 +180,7 @@ scenario('a wake-up arrives although the leaseholder pauses before it says that 
   for (const { number } of [ROW_CHANGED, LEASE_NEWS]) dropNotices(stage, 1, number);
   await stage.ask(1, ...waiting.wake);
   machineAt(stage, 1).pause();
+  await stage.loop.advance(20);
   clusterAt(stage, 0).keeper.probe(clusterAt(stage, 1).keeper.self);
   await assertWoken(stage, waiting, 200);
 });
