@@ -49,7 +49,7 @@ const SILENT_CHECKS_IF_LATE = 2;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate' | 'silentMs'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   readonly peers: Pick<Peers, 'call'>;
@@ -235,7 +235,9 @@ class UploadRun {
       const areSilent = awaited.every(({ member, silentChecks, unansweredParts }) => {
         // A replica that owes only the last answer loses nothing, since it can install the value while its fsync is running.
         if (most === 0 && unansweredParts === 1) return true;
-        return silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS);
+        if (!view.isLate(member)) return silentChecks >= SILENT_CHECKS;
+        // Each upload would otherwise give a paused replica that time anew.
+        return Math.max(silentChecks, view.silentMs(member) / HEALTH_CHECK_MS) >= SILENT_CHECKS_IF_LATE;
       });
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;

@@ -269,3 +269,15 @@ scenario('a long write copies its key if its lock does not reach the own replica
   assert.equal(await stage.ask(own, 'ZUNIONSTORE', 'z', '1', 'z'), `:${SIZE}`);
   assert.ok(stage.nowMs - sinceMs < 250, `it took ${stage.nowMs - sinceMs} ms`);
 });
+
+scenario('uploads give a paused replica its time once, and not each anew', async (seed) => {
+  const stage = await open(3, seed);
+  const [first, , paused] = stage.replicasOf('z') as [number, number, number];
+  await stage.ask(first, ...SCORES);
+  stage.machines[paused]?.pause();
+  await stage.ask(first, 'ZUNIONSTORE', 'z', '1', 'z');
+  await stage.loop.advance(50);
+  const sinceMs = stage.nowMs;
+  assert.equal(await stage.ask(first, 'ZUNIONSTORE', 'z', '1', 'z'), `:${SIZE}`);
+  assert.ok(stage.nowMs - sinceMs < 50, `it took ${stage.nowMs - sinceMs} ms`);
+});
