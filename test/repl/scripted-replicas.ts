@@ -74,13 +74,14 @@ export class ScriptedCoordinator {
   /** Proposals that are to be sent whole. */
   readonly wholes: Extract<RegisterEffect<number, number, number>, { kind: 'whole' }>[] = [];
   /** Handlers cannot run. */
-  refuseRun: 'later' | 'moved' | undefined = undefined;
+  refuseRun: 'later' | 'moved' | 'elsewhere' | undefined = undefined;
   /** Who may be told outcomes as a learner. */
   learner = 0;
   /** A value on which only one change may run in a proposal. */
   costly = -1;
   late: readonly MemberId[] = [];
   readonly told: Version[] = [];
+  readonly passedOn: number[] = [];
   replicas: Replicas;
   row = ROW;
   nowMs = 0;
@@ -158,6 +159,7 @@ export class ScriptedCoordinator {
       if (effect.kind === 'ask') for (const to of effect.to) this.sent.push({ ...effect, to });
       else if (effect.kind === 'whole') this.wholes.push(effect);
       else if (effect.kind === 'tell-learner') this.told.push(effect.version);
+      else if (effect.kind === 'pass-on') this.passedOn.push(effect.change);
       else if (effect.kind === 'reply') this.outcomes.push(effect.outcome);
     }
   }

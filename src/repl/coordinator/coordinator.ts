@@ -214,7 +214,7 @@ export class Coordinator {
         learnersOf,
         looks: (task) => task.looks === true,
         isFence: (task) => task.isFence === true,
-        isInDoubt: (task) => task.isInDoubt === true,
+        isImpatient: (task) => task.isImpatient === true,
         needsNewStamp: (row, ballot, value) => edges?.needsNewStamp(row, ballot, value) === true,
         lateOf: (tally) => lateOf(view, tally),
         silentMs: (member) => view.silentMs(member),

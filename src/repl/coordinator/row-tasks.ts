@@ -49,8 +49,8 @@ export interface RowTask extends Receipted {
   readonly looks?: boolean;
   /** Whether such a no-op write only has to outbid earlier proposals, and need not hear from every replica. */
   readonly isFence?: boolean;
-  /** Whether this write repeats an earlier one whose outcome is unknown. */
-  readonly isInDoubt?: boolean;
+  /** Whether this write of a journal had better fail than wait for a late replica, if a prompt one cannot accept it. */
+  readonly isImpatient?: boolean;
   /**
    * Returns the new state, or the same array if nothing changes. The function `whole` expands a delta into the complete
    * state. Unless `elements` is `'whole'`, this method may throw `Miss`, and is then called again after the data has

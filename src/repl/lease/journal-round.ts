@@ -85,6 +85,10 @@ export class JournalRound implements RowTask {
     }
   }
 
+  get isImpatient(): boolean {
+    return this.isInDoubt;
+  }
+
   nextState(state: Uint8Array | undefined, ballot: Version): Uint8Array | undefined {
     this.retractAnnouncement();
     return this.runner.run(this, state, ballot);

@@ -50,13 +50,20 @@ export interface LeaseDeps {
  */
 export type JournalChange = (state: Uint8Array | undefined, ballot: Version) => Uint8Array | undefined;
 
-/** Makes one write to the register of the journal at `home`. While `mayYield` holds, it fails rather than retry against another proposer. */
+interface JournalWriteOptions {
+  readonly timeoutMs?: number;
+  /** While this holds, the write fails rather than retry against another proposer. */
+  readonly mayYield?: () => boolean;
+  /** As in `RowTask`. */
+  readonly isImpatient?: boolean;
+}
+
+/** Makes one write to the register of the journal at `home`. */
 export async function writeJournal(
   { env, coordinator }: LeaseDeps,
   home: number,
   change: JournalChange,
-  timeoutMs: number = LEASE_LIMITS.journalWriteMs,
-  mayYield?: () => boolean,
+  { timeoutMs = LEASE_LIMITS.journalWriteMs, mayYield, isImpatient = false }: JournalWriteOptions = {},
 ): Promise<ChangeOutcome<undefined>> {
   // Yield first. The caller may be in the middle of a request at this node's replica, and the write must not re-enter
   // the replica's code.
@@ -64,6 +71,7 @@ export async function writeJournal(
   return await new Promise((done) => {
     const task = {
       elements: 'here',
+      isImpatient,
       nextState: change,
       done,
       get passOn() {

@@ -54,7 +54,10 @@ export class LeaseFollower {
       isReplaced: (home, id) => this.isReplaced(home, id),
       change: (home, change, failed, mayYield) => {
         const timeoutMs = limitMs(deps, home, 'revocationWriteMs') * 2 ** failed;
-        return writeJournal(deps, home, change, Math.min(timeoutMs, LEASE_LIMITS.journalWriteMs), mayYield);
+        return writeJournal(deps, home, change, {
+          timeoutMs: Math.min(timeoutMs, LEASE_LIMITS.journalWriteMs),
+          mayYield,
+        });
       },
       revoking: (home, id) => this.warnHolder(home, id),
       revoked: (home) => env.log.debug('revoked a lease that its holder had not given up', { event: 'lease', home }),

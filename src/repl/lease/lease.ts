@@ -17,6 +17,7 @@ import {
   pastWith,
 } from '../replica/journal-state.ts';
 import { tallyOf } from '../register/quorum.ts';
+import type { ChangeOutcome } from '../register/register-deps.ts';
 import type { Span } from '../replica/span.ts';
 import { LeaseCore, type LeaseEffect, type LeaseEvent } from './lease-core.ts';
 import {
@@ -286,9 +287,9 @@ export class Lease {
       proposed.push(opened);
       return encodeJournal(opened, ballot);
     };
-    let outcome = await writeJournal(this.deps, home, open);
-    for (let writes = 1; outcome.kind === 'uncertain' && writes < MAX_OPENING_WRITES; writes++)
-      outcome = await writeJournal(this.deps, home, open);
+    const write = (): Promise<ChangeOutcome<undefined>> => writeJournal(this.deps, home, open, { isImpatient: true });
+    let outcome = await write();
+    for (let writes = 1; outcome.kind === 'uncertain' && writes < MAX_OPENING_WRITES; writes++) outcome = await write();
     const id = outcome.kind === 'done' ? opened?.id : undefined;
     if (id !== undefined) this.table.past.note(home, id, ranges);
     this.past = opened?.past ?? [];

@@ -57,6 +57,8 @@ export class Attempt<V, R> {
   refused = 0;
   /** A bit mask of the replicas that have refused temporarily, and may still accept the request. */
   unable = 0;
+  /** Those of them that were not asked, because they were late. */
+  leftOut = 0;
   /** A bit mask of the replicas that could not apply a delta and were sent the complete state. */
   needed = 0;
   conflictSeen = false;
@@ -308,22 +310,25 @@ export function leftOutOf<V, C, R>(
 /** Whether only late or unhealthy replicas have yet to answer the row's attempt, and it is better ended than waited for. */
 export function awaitsOnlyLate<V, C, R>(
   work: RowWork<V, C, R>,
-  { lateOf, downOf, isInDoubt }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'downOf' | 'isInDoubt'>,
+  { lateOf, downOf, isImpatient }: Pick<RegisterDeps<V, C, R>, 'lateOf' | 'downOf' | 'isImpatient'>,
   nowMs: number,
 ): boolean {
   const { attempt, tries } = work;
   if (attempt === undefined || lateOf === undefined || tries >= MAX_HASTY_TRIES) return false;
   const { tally, yes, refused, unable } = attempt;
+  // If a replica that was left out is no longer spared, another one has probably failed in its place.
+  const isNeededAgain = attempt.leftOut !== 0 && (attempt.leftOut & ~lateOf(tally) & ~(downOf?.(tally) ?? 0)) !== 0;
+  if (isNeededAgain && !tally.isQuorum(yes)) return true;
   if (tally.isQuorum(yes) || !tally.isQuorum(yes | refused | unable)) return false;
   // A silent replica stops being late when it is found unhealthy, but the requests that it was sent stay open.
   if (!tally.isAll(yes | refused | unable | lateOf(tally) | (downOf?.(tally) ?? 0))) return false;
   if (tally.isQuorum(yes | refused)) return true;
-  // A replica may never be able to accept a journal entry that is proposed a second time, because it has promised a
-  // higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.
+  // A replica may never be able to accept a journal entry that is proposed a second time, or an opening, because it has
+  // promised a higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.
   if (attempt.result === undefined || !isJournalRow(work.row)) return false;
   // A revocation proposes an entry again too, and has a short deadline so that it can try anew.
   const isOverdue = work.batch.every(({ deadlineMs }) => deadlineMs <= nowMs);
-  return isOverdue || work.doubt !== undefined || work.batch.some(({ change }) => isInDoubt?.(change) === true);
+  return isOverdue || work.doubt !== undefined || work.batch.some(({ change }) => isImpatient?.(change) === true);
 }
 
 /** Whether the replica `replica` can still accept the attempt's proposal, and its vote would complete a majority. */

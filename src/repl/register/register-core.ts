@@ -429,6 +429,7 @@ export class RegisterCore<V, C, R> {
     }
     const attempt = new Attempt<V, R>(this.attempts.newId(), ballot, replicas, local);
     attempt.unable = leftOutOf(work, attempt, this.deps);
+    attempt.leftOut = attempt.unable;
     const have = local?.version ?? ZERO_VERSION;
     let dueMs = nowMs + this.limits.phaseTimeoutMs;
     for (const waiting of work.waiting) if (waiting.deadlineMs < dueMs) dueMs = waiting.deadlineMs;
@@ -506,7 +507,8 @@ export class RegisterCore<V, C, R> {
       work.waiting = [...work.batch, ...work.waiting];
       work.batch = [];
     } else assert(result.replies.length === changes.length, 'a proposal must have one reply for each write');
-    if (result === 'behind') result = { value: held.value, replies: NONE };
+    // Writes that are in doubt can be passed on only once a chosen version has settled that.
+    if (result === 'behind' || result === 'elsewhere') result = { value: held.value, replies: NONE };
     if (typeof result === 'string') {
       if (result === 'moved') this.backOff(work, nowMs);
       else this.load(work, { ballot, version: held.version, replicas, sinceMs }, nowMs);

@@ -48,8 +48,8 @@ export interface RegisterDeps<V, C, R> {
   looks?(change: C): boolean;
   /** Whether a majority is enough for a no-op write, which otherwise waits a little for all replicas. */
   isFence?(change: C): boolean;
-  /** Whether `change` repeats a write whose outcome is unknown. */
-  isInDoubt?(change: C): boolean;
+  /** Whether `change` writes a journal, and had better fail than wait for a late replica. */
+  isImpatient?(change: C): boolean;
   /**
    * Whether a write on the state `value` must record a fresh timestamp as the row's modification time, although its
    * ballot is recent. For example, modification times must rise, so a ballot that is not newer than the state's

@@ -9,7 +9,7 @@ import { ROW } from '../scripted-replicas.ts';
 const BALLOT = { stamp: 5, actor: 1 };
 
 /** Replica 1 has accepted the proposal, 2 is unable to, and 3 is late. */
-function isEnded(row: RowName, isInDoubt: boolean, nowMs = 0): boolean {
+function isEnded(row: RowName, isImpatient: boolean, nowMs = 0): boolean {
   const waiting = { change: 0, deadlineMs: 1_000 };
   const work = new RowWork<number, number, number>(row, waiting);
   const replicas = { current: [1, 2, 3], incoming: [] };
@@ -18,7 +18,7 @@ function isEnded(row: RowName, isInDoubt: boolean, nowMs = 0): boolean {
   attempt.unable = attempt.tally.bitOf(2);
   work.attempt = attempt;
   work.batch = [waiting];
-  return awaitsOnlyLate(work, { lateOf: (tally) => tally.bitOf(3), isInDoubt: () => isInDoubt }, nowMs);
+  return awaitsOnlyLate(work, { lateOf: (tally) => tally.bitOf(3), isImpatient: () => isImpatient }, nowMs);
 }
 
 void test('a repeated journal entry that a prompt replica cannot accept does not wait for a late one', () => {

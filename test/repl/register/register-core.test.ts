@@ -49,6 +49,18 @@ void test('a late replica is asked again as soon as another refuses because it h
   assert.deepEqual(askedAfter(ceilingVersion(1_000)), ['prepare>0', 'prepare>1', 'prepare>2']);
 });
 
+void test('a replica that was left out is asked as soon as another is late in its place', () => {
+  const a = new ScriptedCoordinator(10, REPLICAS);
+  a.late = [2];
+  a.submit(1);
+  a.hear(a.request(0), { kind: 'promised', version: ZERO_VERSION, value: undefined });
+  a.request(1);
+  a.late = [1];
+  a.wake();
+  assert.deepEqual(kinds(a), ['prepare>0', 'prepare>2']);
+  assert.ok(a.nowMs < 50, `it waited ${a.nowMs} ms`);
+});
+
 void test('changes that wait go into one ACCEPT, each with its own reply', () => {
   const replicas = threeReplicas();
   const a = new ScriptedCoordinator(10, REPLICAS, replicas[0]);
@@ -199,6 +211,17 @@ void test('an ACCEPT that a majority never saw is run again, on what that majori
     replicas.map((replica) => replica.held.value),
     [6, 6, 6],
   );
+});
+
+void test('a write in doubt that this node can no longer run is ruled out, and then passed on', () => {
+  const replicas = threeReplicas();
+  const a = new ScriptedCoordinator(10, REPLICAS);
+  a.submit(5);
+  for (const ask of [0, 1, 2].map((to) => a.request(to))) a.hear(ask, replicas[ask.to as 0].answer(ask.request));
+  for (const ask of [0, 1, 2].map((to) => a.request(to))) a.hear(ask, { kind: 'unable', reason: 'refused' });
+  a.refuseRun = 'elsewhere';
+  a.settle(replicas);
+  assert.deepEqual([a.passedOn, a.outcomes, a.nowMs], [[5], [], 0]);
 });
 
 void test('a later version of another coordinator may be built on an ACCEPT in doubt: nobody can tell', () => {

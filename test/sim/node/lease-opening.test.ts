@@ -144,3 +144,23 @@ scenario('the writes of a busy key do not outbid a fence of the closed journal o
     assert.ok(stage.nowMs - startMs < 12, `the fence took ${stage.nowMs - startMs} ms`);
   }
 });
+
+scenario('an opening that the prompt replica cannot accept does not wait for a late one', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await leasesAfter(load, thresholds.wide - 1, [1]);
+  const { keeper } = partsAt(load, 1);
+  const paused = partsAt(load, 2).keeper.self;
+  must(stage.machines[2], 'a machine').pause();
+  keeper.probe(paused);
+  await stage.until(() => keeper.isLate(paused), 'the paused node is late', 1);
+  const { journals } = partsAt(load, 0).replica;
+  const prepare = journals.prepare.bind(journals);
+  const prepared = mock.method(journals, 'prepare', (...args: Parameters<typeof prepare>) =>
+    args[1]?.isOpen === true ? 'lacking' : prepare(...args),
+  );
+  const startMs = stage.nowMs;
+  for (let i = 0; i < 3; i++) assert.equal(await stage.ask(1, 'MSET', 'a1', 'x', 'b1', 'x'), '+OK');
+  assert.ok(prepared.mock.callCount() > 0, 'an opening is refused');
+  assert.ok(stage.nowMs - startMs < 200, `it took ${stage.nowMs - startMs} ms`);
+});
