@@ -59,6 +59,9 @@ const MAX_FETCHES = 20;
  */
 const MAX_SOURCES = 8;
 
+/** The most peers that are asked for the document at the same time. */
+const MAX_ASKED = 2;
+
 /** The most requests that may wait for this node to catch up with a newer topology epoch. */
 const MAX_AWAITING = 100_000;
 
@@ -128,7 +131,8 @@ export class TopologyKeeper implements ClusterView {
   /** The highest topology epoch that a peer has mentioned. `sources` lists the peers from which it can be fetched. */
   private wanted = 0;
   private sources: NodeName[] = [];
-  private fetching = false;
+  /** The peers that are being asked for the document, and since when. */
+  private readonly asked = new Map<NodeName, number>();
   private fetches = 0;
   private readonly listeners = new Set<TopologyListener>();
   private awaiting: { readonly epoch: number; readonly run: () => void }[] = [];
@@ -428,14 +432,16 @@ export class TopologyKeeper implements ClusterView {
   }
 
   private fetch(): void {
-    const name = this.sources[this.fetches % Math.max(1, this.sources.length)];
     const known = this.newest?.epoch ?? 0;
-    if (this.fetching || this.life.isOver || name === undefined || this.wanted <= known) return;
+    if (this.life.isOver || this.wanted <= known || !this.mayAskAnother()) return;
+    const others = this.sources.filter((source) => !this.asked.has(source));
+    const name = others[this.fetches % Math.max(1, others.length)];
+    if (name === undefined) return;
     if (this.fetches++ >= MAX_FETCHES) {
       this.wanted = 0;
       return;
     }
-    this.fetching = true;
+    this.asked.set(name, monotonicMs(this.env.clock));
     const payload = TOPOLOGY_GET.request.encode(known);
     const deadlineMs = monotonicMs(this.env.clock) + FETCH_TIMEOUT_MS;
     const outgoing = {
@@ -446,12 +452,19 @@ export class TopologyKeeper implements ClusterView {
       payload,
     };
     this.bus.request(name, outgoing, (outcome) => {
-      this.fetching = false;
+      this.asked.delete(name);
       const isAnswer = outcome.kind === 'answered' && outcome.message.method === 0;
       if (isAnswer && outcome.message.payload.length > 0) this.takeFetched(name, outcome.message.payload);
       // Try again if the epoch is still missing. The peer that was asked may be down, or may not have stored it yet.
       if ((this.newest?.epoch ?? 0) < this.wanted) this.retry(() => this.fetch());
     });
+  }
+
+  /** Until the document is here, this node refuses requests of its epoch. So one peer's pause must not hold it up. */
+  private mayAskAnother(): boolean {
+    if (this.asked.size >= MAX_ASKED) return false;
+    const nowMs = monotonicMs(this.env.clock);
+    return [...this.asked].every(([name, sinceMs]) => nowMs - sinceMs > this.bus.delays.patienceMs(name));
   }
 
   private takeFetched(from: NodeName, payload: Uint8Array): void {

@@ -57,6 +57,27 @@ void test('a node founds a cluster, others join at any member, and all serve wit
   assert.equal(net.documents.size, 3);
 });
 
+void test('a node fetches a document from another peer if the first does not answer', async () => {
+  const net = new TopologyNet(1);
+  const [first, second, third] = (await cluster(net, 3)) as [TopologyNode, TopologyNode, TopologyNode];
+  net.cut.add('1 3').add('2 3');
+  await net.loop.settle(change(first, trace('new')));
+  const { epoch } = first.keeper;
+  second.keeper.heard(first.entry.identity, epoch);
+  await net.loop.advance(100);
+
+  net.cut.clear();
+  first.handlers.clear();
+  third.keeper.heard(first.entry.identity, epoch);
+  await net.loop.advance(50);
+  third.keeper.heard(second.entry.identity, epoch);
+  await net.loop.advance(60);
+  assert.ok(third.keeper.epoch < epoch, 'a peer has a patience to answer');
+  third.keeper.heard(second.entry.identity, epoch);
+  await net.loop.advance(10);
+  assert.equal(third.keeper.epoch, epoch);
+});
+
 void test('with bootstrap, the first seed founds a cluster only when all others say that they have none', async () => {
   const net = new TopologyNet(4);
   const [first, second, third] = [net.add(), net.add(), net.add()];
