@@ -63,9 +63,6 @@ const MAX_FORWARDED = 100_000;
 /** How often the forwarder checks whether a request in flight was sent to a node that has failed since. */
 const CHECK_INTERVAL_MS = 25;
 
-/** After this many patiences, each check probes the node of a request. Until then the bus is timing the request itself. */
-const PROBE_PATIENCES = 2;
-
 /** The same while a request to a late node may yet be hedged. */
 const HEDGE_CHECK_MS = 4;
 
@@ -188,16 +185,21 @@ export class Forwarder implements Asker<Underway> {
       const replica = order[i] as MemberId;
       if (declined?.includes(replica) === true) continue;
       if (!(replica === view.self ? this.mayCoordinate(slot) : view.isHealthy(replica))) continue;
-      if (!view.isLate(replica)) return replica;
+      if (!view.isLate(replica) && !view.standsBack(replica)) return replica;
       late ??= replica;
     }
     return late ?? view.self;
   }
 
-  /** Whether this node should run the writes in `slot` that others forward. A late node leaves them to its stand-in. */
-  takesForwarded(slot: number): boolean {
+  /**
+   * Whether this node should run a write in `slot` that another has forwarded in `epoch`. A late node leaves it to its stand-in.
+   * A sender that has not heard of the slot's move may have chosen the former coordinator, which would outbid the present one.
+   */
+  takesForwarded(slot: number, epoch: number): boolean {
     const { view } = this;
-    return this.mayCoordinate(slot) && (!view.isLate(view.self) || this.coordinatorOf(slot) === view.self);
+    if (!this.mayCoordinate(slot)) return false;
+    const isUninformed = epoch < (view.topology?.epoch ?? 0) && view.replicas(slot).incoming.length > 0;
+    return (!isUninformed && !view.isLate(view.self)) || this.coordinatorOf(slot) === view.self;
   }
 
   /**
@@ -513,8 +515,7 @@ export class Forwarder implements Asker<Underway> {
         continue;
       }
       // The bus pings once for a request. A node that answers that PING may still fail while the request waits there.
-      if (waitedMs >= PROBE_PATIENCES * this.view.patienceMs(change.target) + change.runMs)
-        this.view.probe(change.target);
+      if (waitedMs >= this.view.patienceMs(change.target) + change.runMs) this.view.probe(change.target);
       if (waitedMs < change.giveUpAfterMs) continue;
       if (this.view.isHealthy(change.target)) continue;
       change.givenUp++;

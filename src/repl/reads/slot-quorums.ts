@@ -8,7 +8,7 @@
  */
 
 import { retryMs } from '../../background/retry.ts';
-import type { ClusterView } from '../../cluster/cluster-view.ts';
+import { type ClusterView, isPrompt } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import type { CallOptions, Peers } from '../../cluster/peers.ts';
 import type { Method } from '../../cluster/rpc.ts';
@@ -31,8 +31,14 @@ import { type QuorumPlan, QuorumPlans } from './quorum-plans.ts';
  */
 const MAX_ROUNDS = 8;
 
+/** So many times, a prompt member that has refused is asked again, rather than a late one in its place. */
+const MAX_FORGIVEN = 2;
+
 /** How long one member may take to answer. It may have to read from disk. */
 export const ROUND_TIMEOUT_MS = 5_000;
+
+/** Each round gives a late member this many times as long as the one before. */
+const LATE_BACKOFF = 3;
 
 /** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
 const LOCKS_AT_ONCE = 256;
@@ -179,28 +185,36 @@ export class SlotQuorums {
     }
   }
 
-  /** Asks a quorum of the replicas of each slot. Members that are late or do not answer are replaced if possible. */
+  /**
+   * Asks a quorum of the replicas of each slot. Members that are late or do not answer are replaced if possible. The question
+   * itself may be what makes a member late, so only one round is given up for that.
+   */
   private async askQuorums<A>(
     slots: readonly SlotRange[],
     question: SlotsQuestion<A>,
   ): Promise<SlotsAnswer<A>[] | undefined> {
     const failed = new Set<MemberId>();
+    let hasHedged = false;
+    let forgiven = 0;
     for (let round = 0; round < MAX_ROUNDS; round++) {
-      const isHedge = round === 1 && [...failed].some((member) => this.view.isLate(member));
+      const isHedge: boolean = !hasHedged && [...failed].some((member) => this.view.isLate(member));
+      hasHedged ||= isHedge;
       if (round > 0 && !isHedge) await this.backOff(2 * retryMs.REQUEST * 2 ** (round - 1));
       const { topology } = this.view;
       if (topology === undefined) continue;
       let byMember = this.plans.of(topology.slots, slots, failed);
-      if (byMember === undefined) {
+      const needsLate = failed.size > 0 && [...(byMember?.keys() ?? [])].some((member) => !isPrompt(this.view, member));
+      if (byMember === undefined || (needsLate && forgiven++ < MAX_FORGIVEN)) {
         failed.clear();
         byMember = this.plans.of(topology.slots, slots, failed) as QuorumPlan;
       }
-      const options = { epoch: topology.epoch, timeoutMs: ROUND_TIMEOUT_MS };
       const answers = await Promise.all(
         [...byMember].map(async ([member, ranges]) => {
           // A member that is late already was chosen for want of another.
-          const untilLate = round === 0 && !this.view.isLate(member);
-          const answer = await question(member, ranges, { ...options, untilLate });
+          const isLate = member !== this.view.self && this.view.isLate(member);
+          const timeoutMs = isLate ? this.lateTimeoutMs(member, round) : ROUND_TIMEOUT_MS;
+          const untilLate = !hasHedged && !this.view.isLate(member);
+          const answer = await question(member, ranges, { epoch: topology.epoch, timeoutMs, untilLate });
           if (answer === undefined) failed.add(member);
           return answer && { plain: answer.plain, locks: answer.locks, digests: answer.digests, ranges };
         }),
@@ -209,6 +223,11 @@ export class SlotQuorums {
       if (given.length === answers.length) return given;
     }
     return undefined;
+  }
+
+  /** The other choice may have been late by mistake, so it is worth planning again soon. */
+  private lateTimeoutMs(member: MemberId, round: number): number {
+    return Math.min(2 * this.view.patienceMs(member) * LATE_BACKOFF ** round, ROUND_TIMEOUT_MS);
   }
 
   private backOff(ms: number): Promise<void> {

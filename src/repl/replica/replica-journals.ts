@@ -33,7 +33,7 @@ import type { ClusterView } from '../../cluster/cluster-view.ts';
 import { SLOT_COUNT } from '../../schema/slot.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
 import { lookup } from '../../engine/store.ts';
-import { type Timers, tickEnd } from '../../env/env.ts';
+import { type Clock, monotonicMs, type Timers, tickEnd } from '../../env/env.ts';
 import type { SlotRange } from './slot-list.ts';
 import { isJournalRow, journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { PromiseTable } from '../register/promise-table.ts';
@@ -41,7 +41,15 @@ import { compareVersions, equalVersions, type Version, ZERO_VERSION } from '../.
 import type { RowListener } from '../../keyspace/rows/keyspace-state.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import { EntryRows, type EntryRowsDeps, type Blocker } from './entry-rows.ts';
-import { asChosen, decodeEntry, decodeJournal, type Entry, type Journal, versionOfEntry } from './journal-state.ts';
+import {
+  asChosen,
+  decodeEntry,
+  decodeJournal,
+  type Entry,
+  isRevocation,
+  type Journal,
+  versionOfEntry,
+} from './journal-state.ts';
 import { type Span, spanOfSlot, WideSpans, withSlots } from './span.ts';
 import { type Waiter, WaitingLine } from './waiting-line.ts';
 import type { ClaimTable } from './claim-table.ts';
@@ -52,6 +60,9 @@ import { distinctReplicas } from '../../cluster/replicas.ts';
 
 /** The most slots whose journal is looked up in one tick of the event loop. */
 const LOOKUPS_PER_TICK = 256;
+
+/** A leaseholder normally reports the outcome of an entry within this time, which includes its delay of the notice. */
+const OUTCOME_MS = 20;
 
 const slotState = { UNKNOWN: 0, FREE: 1, OPEN: 2 } as const;
 
@@ -66,6 +77,8 @@ interface Open {
   /** Whether it was read from the store. Its holder may then have opened it for other slots, in an earlier topology. */
   readonly isRestored: boolean;
   pending: Entry | undefined;
+  /** When the latest state was accepted. */
+  acceptedMs: number;
   /** The last pending entry that was known to be chosen, but could not be written to the rows. */
   unwritable?: Entry;
   /** The last entry that was written to the rows. It is not pending again if its state is proposed again. */
@@ -87,6 +100,7 @@ export interface ReplicaJournalsDeps extends EntryRowsDeps {
   readonly hooks: Hooks;
   readonly values: DurableValues;
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
+  readonly clock: Clock;
   readonly promises: PromiseTable;
   readonly claims: ClaimTable;
   readonly view: Pick<ClusterView, 'topology' | 'remoteRttMs' | 'self'>;
@@ -98,7 +112,7 @@ export interface JournalWatcher {
   onCloseWanted(home: number, id: Version): void;
   /** Called when a request starts to wait for the leaseholder's notice that the journal's latest entry is chosen. */
   onEntryAwaited(home: number, id: Version): void;
-  /** Called when such a request has waited for unusually long, and again each time that wait has doubled. */
+  /** Called when such a request has waited for unusually long, and again at intervals. */
   onEntryOverdue(home: number, id: Version, waitedMs: number): void;
   /** Called when this replica has refused a journal that it does not have open. Returns whether that is taken care of. */
   onOpeningMissed(home: number, id: Version): boolean;
@@ -297,6 +311,13 @@ export class ReplicaJournals implements RowListener {
 
   pendingAt(home: number): Entry | undefined {
     return this.open.get(home)?.pending;
+  }
+
+  /** The rows of the pending entries whose outcome should have been known by now. */
+  get overdueRows(): RowName[] {
+    const dueMs = monotonicMs(this.deps.clock) - OUTCOME_MS - this.deps.view.remoteRttMs();
+    const overdue = [...this.open.values()].filter(({ acceptedMs }) => acceptedMs <= dueMs);
+    return overdue.flatMap(({ pending }) => [...(pending?.writes.keys() ?? [])]);
   }
 
   /** Returns the id of the open journal that is stored in this slot, if there is one. */
@@ -518,6 +539,14 @@ export class ReplicaJournals implements RowListener {
     return this.entries.canRepeat(own) ?? this.entries.canWrite(own);
   }
 
+  /** Whether the journal is a revocation that a later promise has overtaken, so that its revoker must begin anew. */
+  isOvertaken(journal: Journal): boolean {
+    if (journal.last === undefined || !isRevocation(journal)) return false;
+    return [...this.ownPartOf(decodeEntry(journal.last)).writes.keys()].some(
+      (row) => compareVersions(journal.id, this.deps.promises.highestOfRows(slotOfRow(row))) < 0,
+    );
+  }
+
   /**
    * Returns the entry without the rows of which this node is no replica. If only a wide journal's home slot moves here, its
    * revocation may need this node's vote on the last entry. A majority of the home's current replicas must vote too, and has
@@ -611,9 +640,11 @@ export class ReplicaJournals implements RowListener {
       const isSame =
         last !== undefined && equalVersions(before?.pending?.version ?? ZERO_VERSION, versionOfEntry(last));
       const pending = isSame ? before?.pending : last === undefined ? undefined : decodeEntry(last);
-      if (before !== undefined && equalVersions(before.id, id))
+      const acceptedMs = monotonicMs(this.deps.clock);
+      if (before !== undefined && equalVersions(before.id, id)) {
         before.pending = equalVersions(before.written, pending?.version ?? ZERO_VERSION) ? undefined : pending;
-      else {
+        before.acceptedMs = acceptedMs;
+      } else {
         this.drop(slot, slotState.FREE);
         const slots = journal.isWide ? this.slotsFor(slot, pending) : NO_SLOTS;
         const { timers, view } = this.deps;
@@ -628,6 +659,7 @@ export class ReplicaJournals implements RowListener {
           id,
           slots,
           pending,
+          acceptedMs,
           written: ZERO_VERSION,
           isLeft: false,
           isRestored,

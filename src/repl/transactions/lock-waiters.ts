@@ -1,14 +1,14 @@
 /**
  * Queues the requests at this node that wait for a transaction's lock on a row. The write that removes a lock usually
- * runs at the row's coordinator, so the coordinator can wake the requests that wait there. Each wait has a timeout,
- * because another node may remove the lock instead.
+ * runs at the row's coordinator, so the coordinator can wake the requests that wait there. If another node
+ * has become the coordinator, they are woken when its write reaches this replica. That may never happen, so each wait has a timeout.
  */
 
 import { type ClusterView, worthWaitingMs } from '../../cluster/cluster-view.ts';
 import { MIN_PATIENCE_MS } from '../../cluster/peer-timing.ts';
 import type { Timer, Timers } from '../../env/env.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
-import type { RowLock } from '../../keyspace/state/row-lock.ts';
+import { isSameLock, type RowLock } from '../../keyspace/state/row-lock.ts';
 import { Emitter } from '../../util/emitter.ts';
 
 /**
@@ -25,7 +25,8 @@ const PATIENCES = {
 
 /**
  * A lock of this age, in patiences, may be the late effect of a hedged request, whose transaction has ended and will never
- * remove it. That is looked into at once, while the request keeps its place in the queue.
+ * remove it. That is looked into at once, while the request keeps its place in the queue. For a lock that is only older than a
+ * transaction should be, it is after one patience.
  */
 const LEFTOVER_PATIENCES = 8;
 
@@ -51,6 +52,16 @@ export interface Holders {
 /** Is told of each wait as it begins. */
 type Observe = (row: RowName, ended: Promise<boolean>) => unknown;
 
+type Seen = (lock: RowLock | undefined) => void;
+
+/** Reports the lock on this replica's copy of a row, but only while another node coordinates the row. */
+export interface LocksElsewhere {
+  /** Does so now, if the copy is in memory. */
+  look(row: RowName, seen: Seen): void;
+  /** Does so after each write, until the returned function is called. */
+  follow(row: RowName, seen: Seen): (() => void) | undefined;
+}
+
 export class LockWaiters {
   readonly onOldLock = new Emitter<[row: RowName, lock: RowLock]>();
   private readonly timers: Pick<Timers, 'after'>;
@@ -60,13 +71,17 @@ export class LockWaiters {
   /** The rows with waiters whose lock this node is removing. */
   private readonly releasing = new Set<RowName>();
   private readonly observe: Observe;
+  private readonly elsewhere: LocksElsewhere | undefined;
+  private readonly unfollow = new Map<RowName, (() => void) | undefined>();
 
   constructor(
     timers: LockWaiters['timers'],
     view: LockWaiters['view'],
     holders: Holders,
     observe: Observe = () => undefined,
+    elsewhere?: LocksElsewhere,
   ) {
+    this.elsewhere = elsewhere;
     this.observe = observe;
     this.timers = timers;
     this.view = view;
@@ -110,7 +125,10 @@ export class LockWaiters {
       };
       waiter.timer = timers.after(patienceMs, () => {
         if (lock !== undefined) this.holders.probe(lock);
+        const isFirst = lock !== undefined && this.rows.get(row)?.[0] === waiter;
+        if (isFirst && this.holders.ageMs(lock) > PATIENCES.transaction * patienceMs) this.onOldLock.emit(row, lock);
         waiter.timer = timers.after((PATIENCES[awaited] - 1) * patienceMs, timeOut);
+        this.followElsewhere(row);
       });
     });
     this.observe(row, ended);
@@ -132,11 +150,28 @@ export class LockWaiters {
     this.endAll(row, true);
   }
 
+  /** This costs a lookup for each write of the row, so it begins only once a wait has lasted. */
+  private followElsewhere(row: RowName): void {
+    if (this.unfollow.has(row)) return;
+    const written = (now: RowLock | undefined): void => {
+      const isAwaited = ({ lock }: Waiter): boolean => lock !== undefined && now !== undefined && isSameLock(lock, now);
+      if (this.rows.get(row)?.some(isAwaited) === false) this.wake(row);
+    };
+    this.unfollow.set(row, this.elsewhere?.follow(row, written));
+    this.elsewhere?.look(row, written);
+  }
+
+  private close(row: RowName): void {
+    this.rows.delete(row);
+    this.releasing.delete(row);
+    this.unfollow.get(row)?.();
+    this.unfollow.delete(row);
+  }
+
   private endAll(row: RowName, isWoken: boolean): void {
     const waiters = this.rows.get(row);
     if (waiters === undefined) return;
-    this.rows.delete(row);
-    this.releasing.delete(row);
+    this.close(row);
     for (const waiter of waiters) {
       waiter.timer?.cancel();
       waiter.ended(isWoken);
@@ -150,9 +185,6 @@ export class LockWaiters {
   private leave(row: RowName, waiter: Waiter): void {
     const left = (this.rows.get(row) ?? []).filter((each) => each !== waiter);
     if (left.length > 0) this.rows.set(row, left);
-    else {
-      this.rows.delete(row);
-      this.releasing.delete(row);
-    }
+    else this.close(row);
   }
 }

@@ -49,7 +49,7 @@ const SILENT_CHECKS_IF_LATE = 2;
 
 export interface UploaderOptions {
   readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate' | 'silentMs'>;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   readonly peers: Pick<Peers, 'call'>;
@@ -72,6 +72,7 @@ interface Target {
   readonly member: MemberId;
   /** The bytes of the parts that this replica has not answered yet. Each counts as at least half a full part. */
   unanswered: number;
+  unansweredParts: number;
   /** The health checks that have found parts unanswered, since its last answer. */
   silentChecks: number;
   hasFailed: boolean;
@@ -117,7 +118,13 @@ class UploadRun {
     this.name = name;
     this.epoch = view.topology?.epoch ?? 0;
     this.tally = tallyOf(view.replicas(slotOfRow(name.row)));
-    this.targets = this.tally.members.map((member) => ({ member, unanswered: 0, silentChecks: 0, hasFailed: false }));
+    this.targets = this.tally.members.map((member) => ({
+      member,
+      unanswered: 0,
+      unansweredParts: 0,
+      silentChecks: 0,
+      hasFailed: false,
+    }));
   }
 
   async send({ state, scan, cells }: UploadedValue, onPart: () => void): Promise<Uint8Array | undefined> {
@@ -194,8 +201,10 @@ class UploadRun {
   /** Counts `weight` as unanswered by the replica, until the returned function is called. */
   private expectAnswer(target: Target, weight: number): (isStored: boolean) => void {
     target.unanswered += weight;
+    target.unansweredParts++;
     return (isStored) => {
       target.unanswered -= weight;
+      target.unansweredParts--;
       target.silentChecks = 0;
       if (!isStored) target.hasFailed = true;
       this.wake();
@@ -223,9 +232,13 @@ class UploadRun {
       }
       const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
-      const areSilent = awaited.every(
-        ({ member, silentChecks }) => silentChecks >= (view.isLate(member) ? SILENT_CHECKS_IF_LATE : SILENT_CHECKS),
-      );
+      const areSilent = awaited.every(({ member, silentChecks, unansweredParts }) => {
+        // A replica that owes only the last answer loses nothing, since it can install the value while its fsync is running.
+        if (most === 0 && unansweredParts === 1) return true;
+        if (!view.isLate(member)) return silentChecks >= SILENT_CHECKS;
+        // Each upload would otherwise give a paused replica that time anew.
+        return Math.max(silentChecks, view.silentMs(member) / HEALTH_CHECK_MS) >= SILENT_CHECKS_IF_LATE;
+      });
       if (areSilent && !tally.isHopeless(awaited.reduce((bits, { member }) => bits | tally.bitOf(member), failed))) {
         for (const target of awaited) target.hasFailed = true;
         return true;

@@ -106,6 +106,70 @@ scenario('a long write does not wait out the longest window at a paused coordina
   assert.equal(await promptly(stage, () => stage.ask(origin, 'HINCRBY', 'k', 'f'.repeat(17_000), '1')), ':1');
 });
 
+scenario('a node that has noticed nothing forwards no write to a coordinator that counts itself late', async (seed) => {
+  const { stage, first, second, origin, machine } = await cast(seed);
+  const { keeper, forwarder } = clusterOf(machine(origin));
+  const member = clusterOf(machine(first)).keeper.self;
+  machine(first).pause();
+  clusterOf(machine(second)).keeper.probe(member);
+  await stage.loop.advance(50);
+  machine(first).resume();
+  await stage.loop.advance(5 * ROUND_TRIP_MS);
+  assert.deepEqual([clusterOf(machine(first)).keeper.isLate(member), keeper.isLate(member)], [true, false]);
+  assert.equal(await stage.ask(origin, 'INCR', 'k'), ':1');
+  assert.equal(forwarder.counts.forwardedAgain, 0);
+  await stage.loop.advance(1_000);
+  assert.equal(keeper.standsBack(member), false);
+});
+
+scenario('a silent node is late before it is unhealthy, also for a node that has asked it nothing', async (seed) => {
+  const { stage, first, machine } = await cast(seed);
+  const member = clusterOf(machine(first)).keeper.self;
+  const others = stage.machines.filter((each) => each !== machine(first)).map((each) => clusterOf(each).keeper);
+  machine(first).pause();
+  await stage.until(() => others.every((view) => view.isLate(member)), 'all find it late', 1);
+  assert.ok(others.every((view) => view.isHealthy(member)));
+});
+
+scenario('a count does not wait for a late replica that it has needed, once another is prompt again', async (seed) => {
+  const { stage, first, second, origin, machine } = await cast(seed);
+  const { keeper } = clusterOf(machine(origin));
+  const [paused, slandered] = [first, second].map((index) => clusterOf(machine(index)).keeper.self);
+  const untilMs = stage.nowMs + 5 * ROUND_TRIP_MS;
+  mock.method(keeper, 'isLate', (id: number) => id === paused || (id === slandered && stage.nowMs < untilMs));
+  const isHealthy = keeper.isHealthy.bind(keeper);
+  // This makes the first plan choose the paused one of the two.
+  mock.method(keeper, 'isHealthy', (id: number) => isHealthy(id) && (id !== slandered || stage.nowMs >= untilMs));
+  machine(first).pause();
+  assert.equal(await promptly(stage, () => stage.ask(origin, 'DBSIZE')), ':0');
+});
+
+scenario('a write that has waited for one patience has its coordinator probed at the next check', async (seed) => {
+  const { stage, first, origin, machine } = await cast(seed);
+  const { coordinator, keeper } = clusterOf(machine(first));
+  mock.method(coordinator, 'changeDirectly', () => false);
+  mock.method(coordinator, 'submit', () => undefined);
+  const { keeper: view, bus } = clusterOf(machine(origin));
+  const probe = mock.method(bus.delays, 'probe');
+  void stage.begin(origin, 'INCR', 'k');
+  await stage.forwards(origin);
+  await stage.loop.advance(view.patienceMs(keeper.self) + 3 * ROUND_TRIP_MS);
+  assert.ok(probe.mock.calls.some((call) => call.arguments[0] === view.nameOf(keeper.self)));
+});
+
+scenario('a list asks a replica again that has refused it, instead of waiting for a late one', async (seed) => {
+  const { stage, first, second, third, machine } = await cast(seed);
+  const asked = (index: number) => mock.method(clusterOf(machine(index)).replica.journals, 'stillness');
+  const [atSecond, atThird] = [asked(second), asked(third)];
+  assert.equal(await stage.ask(first, 'KEYS', '{k}*'), '[]');
+  const [refusing, paused] = atSecond.mock.callCount() > 0 ? [atSecond, third] : [atThird, second];
+  machine(paused).pause();
+  for (const when of ['before it is found late', 'after that']) {
+    refusing.mock.mockImplementationOnce(() => Promise.resolve(false));
+    assert.equal(await promptly(stage, () => stage.ask(first, 'KEYS', '{k}*')), '[]', when);
+  }
+});
+
 scenario('a coordinator is found late if it pauses after the first PING for a write', async (seed) => {
   const { stage, first, origin, machine } = await cast(seed);
   const { coordinator, keeper } = clusterOf(machine(first));
