@@ -75,9 +75,11 @@ export const coordinatorModule = defineClusterModule({
       mayCoordinate: (slot) => coordinator.mayCoordinate(slot),
     });
     hooks.provide(COORDINATOR, coordinator);
-    bus.onHealth((_name, isHealthy) => {
+    bus.onHealth((name, isHealthy) => {
+      if (!isHealthy) return;
       // The peer may have coordinated rows of this node in the meantime.
-      if (isHealthy) coordinator.forgetBallots();
+      coordinator.forgetBallots();
+      coordinator.meet(name);
     });
     peers.serve(QUORUM_READ, async ({ row, isWhole }, { timeLeftMs }) => {
       if (!replica.owns(slotOfRow(row))) return new Failed('this node is not a replica of the key');

@@ -19,6 +19,7 @@ import { Lifetime } from '../../background/lifetime.ts';
 import { assert } from '../../util/assert.ts';
 import { priority, type Priority } from '../../cluster/frame.ts';
 import type { MemberId } from '../../cluster/member.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
 import { monotonicMs, type Timer } from '../../env/env.ts';
 import type { CoordinatorOptions, CoordinatorReplica, CoordinatorView, RowLeases } from './coordinator-deps.ts';
 import type { Hlc } from '../../keyspace/versions/hlc.ts';
@@ -140,6 +141,7 @@ export class Coordinator {
    */
   private beginsAtMs = 0;
   private hasBegun = false;
+  private readonly met = new Set<NodeName>();
   private readonly catchUp: RowCatchUp;
   private lastPulseMs: number;
   private timer: Timer | undefined = undefined;
@@ -512,9 +514,16 @@ export class Coordinator {
    */
   forgetBallots(): void {
     this.ballots.clear();
-    // A node that has not written yet has just started, and its peers may still be coordinating its rows. Delay its
-    // first writes so that the peers' writes can finish.
-    if (!this.hasBegun) this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
+  }
+
+  /**
+   * Reports that a peer has become healthy. At the first time since this node's start, the peer may still be coordinating
+   * this node's rows. So the first writes are delayed, until the peer's writes have finished.
+   */
+  meet(peer: NodeName): void {
+    if (this.hasBegun || this.met.has(peer)) return;
+    this.met.add(peer);
+    this.beginsAtMs = this.nowMs() + TAKE_OVER_MS;
   }
 
   private noteStall(): void {

@@ -64,3 +64,15 @@ scenario('a forwarded write that was overtaken before it ran returns to its coor
   assert.equal(await stage.ask(origin, 'INCR', 'count'), ':2');
   assert.equal(submits.callCount(), 2);
 });
+
+scenario('a reconnection does not delay the first write that a node coordinates', async (seed) => {
+  const stage = (await Stage.open({ nodes: 3, seed, isDirect: false })).withFastDisks();
+  await stage.loop.advance(1_000);
+  const [first, , other] = stage.replicasOf('count') as [number, number, number];
+  const hostOf = (index: number) => must(stage.machines[index], 'a machine').host;
+  stage.network.resetBetween(hostOf(first), hostOf(other));
+  await stage.loop.advance(30);
+  const startMs = stage.nowMs;
+  assert.equal(await stage.ask(first, 'INCR', 'count'), ':1');
+  assert.ok(stage.nowMs - startMs < 30, `it took ${stage.nowMs - startMs} ms`);
+});
