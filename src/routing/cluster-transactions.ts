@@ -6,7 +6,7 @@
 import { keyText } from '../keyspace/rows/row-key.ts';
 import { bytesOf } from '../util/bytes.ts';
 import type { RequestWaits } from '../dispatch/observe/request-waits.ts';
-import type { ClusterView } from '../cluster/cluster-view.ts';
+import { type ClusterView, worthWaitingMs } from '../cluster/cluster-view.ts';
 import type { MemberId } from '../cluster/member.ts';
 import { SLOT_COUNT } from '../schema/slot.ts';
 import { sleep, type Env, stampMs } from '../env/env.ts';
@@ -45,6 +45,8 @@ import { MetLocks } from './met-locks.ts';
  * How many slots `homeSlot` tries when it looks for a slot that this node coordinates, to hold a transaction record.
  */
 const HOME_TRIES = 512;
+
+const YIELD_PATIENCES = 3;
 
 export interface ClusterTransactionsOptions {
   readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
@@ -184,6 +186,16 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   remoteRttMs(): number {
     return this.view.remoteRttMs();
+  }
+
+  /**
+   * Others abort the transactions of a late node, and need several round trips to remove its locks and take their own.
+   * An attempt within that time would get the rows first, and be aborted again.
+   */
+  yieldMs(): number {
+    const { view } = this;
+    if (!view.isLate(view.self) || view.isOnlyBehind(view.self)) return 0;
+    return YIELD_PATIENCES * worthWaitingMs(view, view.topology?.members.map(({ id }) => id) ?? []);
   }
 
   wallMs(): number {

@@ -127,6 +127,8 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
   newId(): Version;
   /** Returns the round-trip time to the farthest data centre. If this method is omitted, the time is taken as 0. */
   remoteRttMs?(): number;
+  /** Returns how long an aborted transaction leaves its rows to other nodes. It is 0 unless this node is late. */
+  yieldMs?(): number;
 }
 
 /** A transaction with the rows that it is known to need. */
@@ -272,7 +274,7 @@ export class Transactions {
         return 'no-quorum';
       } else if (transaction.isLeased?.() !== true) {
         lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, deadlineOf(transaction) - deps.nowMs());
-        await deps.sleep(this.waitMs());
+        await deps.sleep(this.waitMs() + (deps.yieldMs?.() ?? 0));
       }
     }
     return 'rows';

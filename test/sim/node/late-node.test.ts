@@ -200,3 +200,23 @@ scenario(
     assert.equal(isAnswered, true);
   },
 );
+
+scenario('a late node leaves the keys of its aborted transaction to the others for a while', async (seed) => {
+  const stage = await calmStage(seed);
+  const world = transactionsAt(stage, 0);
+  const pausesOf = async (): Promise<number[]> => {
+    const { change } = world;
+    const steps = mock.method(world, 'change');
+    // The transaction gives up an attempt whose lock may or may not stand.
+    steps.mock.mockImplementationOnce((...all) => change.apply(world, all).then(() => ({ kind: 'uncertain' })));
+    const sleeps = mock.method(world, 'sleep');
+    assert.equal(await stage.ask(0, 'MSET', 'a', '1', 'b', '2'), '+OK');
+    const pauses = sleeps.mock.calls.map(({ arguments: [ms] }) => ms);
+    mock.restoreAll();
+    return pauses.filter((ms) => ms > 2 * MIN_PATIENCE_MS && ms < 100);
+  };
+  assert.deepEqual(await pausesOf(), []);
+  const { keeper } = must(clusterOf(must(machineOf(stage, 0).node, 'it serves')), 'it is a member');
+  mock.method(keeper, 'isLate', (id: number) => id === keeper.self);
+  assert.equal((await pausesOf()).length, 1);
+});
