@@ -70,9 +70,11 @@ scenario('a reconnection does not delay the first write that a node coordinates'
   await stage.loop.advance(1_000);
   const [first, , other] = stage.replicasOf('count') as [number, number, number];
   const hostOf = (index: number) => must(stage.machines[index], 'a machine').host;
+  const { bus, coordinator } = clusterOf(must(stage.machines[first], 'a machine'));
+  let hasReturned = false;
+  bus.onHealth((_name, isHealthy) => (hasReturned = isHealthy));
   stage.network.resetBetween(hostOf(first), hostOf(other));
-  await stage.loop.advance(30);
-  const startMs = stage.nowMs;
-  assert.equal(await stage.ask(first, 'INCR', 'count'), ':1');
-  assert.ok(stage.nowMs - startMs < 30, `it took ${stage.nowMs - startMs} ms`);
+  await stage.until(() => hasReturned, 'the peer returns');
+  assert.equal(coordinator.counts.changes, 0);
+  assert.equal(coordinator.mayBegin(coordinator.nowMs()), true);
 });
