@@ -41,6 +41,9 @@ void test('the status says which failures stop keys, and which take all their co
   assert.match(linesOf(machines(12), { down: 5 }).join(), /^is at risk .*; 4 of the 11 machines would stop/);
   assert.match(linesOf(machines(5), { replicas: 5 }).join(), /^survives the failure of any 2 machines; any 3 /);
   assert.match(linesOf(machines(200), { width: 0 }).join(), /; some of the 19,900 combinations of 2 would stop/);
+  assert.deepEqual(linesOf(machines(3), { replicas: 1 }), [
+    'is at risk from the failure of one machine; any one would take every copy of some keys',
+  ]);
   assert.deepEqual(linesOf(machines(2), { down: 1 }), []);
   assert.deepEqual(survivalLines({ cluster: new Map([['cluster_state', 'ok']]), nodes: [] }), []);
 });

@@ -25,8 +25,9 @@ export function survivalLines({ cluster, nodes }: ClusterFacts): string[] {
     const survived = toStop === 2 ? `${further}${unit}` : `${toStop - 1} ${further}${unit}s`;
     const verdict =
       toStop === 1 ? `is at risk from the failure of one ${further}${unit}` : `survives the failure of any ${survived}`;
-    const stopping = `${some(toStop, fields.get('stopping'))} would stop some keys`;
-    return `${verdict}; ${stopping}, and ${some(toLose, fields.get('losing'))} would take every copy of some`;
+    const [stopping, losing] = [some(toStop, fields.get('stopping')), some(toLose, fields.get('losing'))];
+    if (stopping === losing) return `${verdict}; ${losing} would take every copy of some keys`;
+    return `${verdict}; ${stopping} would stop some keys, and ${losing} would take every copy of some`;
   });
 }
 
