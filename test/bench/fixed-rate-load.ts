@@ -28,6 +28,9 @@ export interface Traffic extends DataSet {
 export interface Outcome {
   /** By request, in the order in which they were due. A dropped request has Infinity. */
   readonly latenciesMs: Float32Array;
+  /** In the same order, 1 for a write, and 1 for a request with an error or a wrong reply. */
+  readonly isWrite: Uint8Array;
+  readonly hasFailed: Uint8Array;
   /** Requests that were answered correctly before the load ended. */
   readonly servedInTime: number;
   readonly answered: number;
@@ -197,6 +200,7 @@ export async function sendAtFixedRate(ports: readonly number[], traffic: Traffic
   const total = Math.round(traffic.perSecond * traffic.seconds);
   const gapMs = 1000 / traffic.perSecond;
   const latenciesMs = new Float32Array(total).fill(Infinity);
+  const [isWrite, hasFailed] = [new Uint8Array(total), new Uint8Array(total)];
   // Each connection's unanswered requests form a linked list through this array.
   const successors = new Int32Array(total);
   const errors = new Map<string, number>();
@@ -209,6 +213,7 @@ export async function sendAtFixedRate(ports: readonly number[], traffic: Traffic
       connection: new Connection(ports[i % ports.length] as number, traffic.valueBytes, (error) => {
         const nowMs = performance.now();
         latenciesMs[lane.oldest] = nowMs - startMs - lane.oldest * gapMs;
+        if (error !== undefined) hasFailed[lane.oldest] = 1;
         lane.oldest = successors[lane.oldest] as number;
         lane.inFlight--;
         answered++;
@@ -229,7 +234,10 @@ export async function sendAtFixedRate(ports: readonly number[], traffic: Traffic
       lane.newest = due;
       sent++;
       if (Math.random() < traffic.readShare) lane.connection.get(traffic.nextKey());
-      else lane.connection.set(traffic.nextKey());
+      else {
+        isWrite[due] = 1;
+        lane.connection.set(traffic.nextKey());
+      }
     }
     for (const connection of connections) connection.flush();
   };
@@ -239,7 +247,8 @@ export async function sendAtFixedRate(ports: readonly number[], traffic: Traffic
     endMs = startMs + traffic.seconds * 1000;
     timer = setInterval(() => (due === total && answered === sent ? finish() : sendDue()), 1);
   }).finally(() => clearInterval(timer));
-  return { latenciesMs, servedInTime, answered, errors, drainMs: Math.max(0, performance.now() - endMs) };
+  const drainMs = Math.max(0, performance.now() - endMs);
+  return { latenciesMs, isWrite, hasFailed, servedInTime, answered, errors, drainMs };
 }
 
 export function uniformKeys(keys: number): () => number {

@@ -28,6 +28,7 @@ const MODES: Readonly<Record<string, () => Promise<{ run(words: readonly string[
   waiting: () => import('./waiting.ts'),
   load: () => import('./load.ts'),
   mixed: () => import('./mixed.ts'),
+  'service-level': () => import('./service-level.ts'),
   deep: () => import('./deep.ts'),
   manifest: () => import('./manifest.ts'),
   budget: () => import('./budget.ts'),
@@ -74,6 +75,7 @@ const HELP = `npm run bench -- [MODE] [options]
   waiting            what idle blocked clients cost at three and five nodes, and how soon they are woken
   load               many keys on one node, read and checked meanwhile
   mixed              1 kB values and 80 % reads at a fixed rate: p99 warm and cold, the sustainable rate, overload
+  service-level      the same load for minutes, beside Kvrocks: the windows of five seconds in which p99 holds
   deep               30 GB on one node, beside Kvrocks: write amplification, disk, restart, sustainable rate
   manifest           how long flushes and compactions hold the event loop of a store of 1 TB
   budget             peak resident memory of a node with a memory-budget of 256 MiB and 10 GB of data

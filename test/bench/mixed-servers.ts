@@ -1,6 +1,6 @@
 /** The servers of `bench mixed`: how each is started on a new or a filled directory, and what is done to its files. */
 
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -174,6 +174,15 @@ export class MixedServer {
   dropPageCache(): void {
     this.forEachFile(['sync', '{}', '+']);
     this.forEachFile(['dd', 'if={}', 'iflag=nocache', 'count=0', ';']);
+  }
+
+  /** Drops the server's clean pages every second, without blocking this process, until the returned function is called. */
+  keepCold(): () => void {
+    const drop = 'find "$0" -type f -size +1M -exec dd if={} iflag=nocache count=0 status=none \\;';
+    const loop = spawn('sh', ['-c', `while [ -d "$0" ]; do ${drop}; sleep 1; done`, this.directory], {
+      stdio: 'ignore',
+    });
+    return () => void loop.kill();
   }
 
   /** The exit status is ignored, because a compaction may delete a file meanwhile. */

@@ -40,3 +40,8 @@ export function deviceReadBytes(pid: number): number {
 export function deviceWrittenBytes(pid: number): number {
   return Number(/^write_bytes: (\d+)$/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))?.[1]);
 }
+
+/** Microseconds for which the host has taken this virtual machine's cores away, summed over them. */
+export function stolenUs(): number {
+  return (Number(readFileSync('/proc/stat', 'latin1').split(/\s+/)[8]) * 1e6) / TICKS_PER_SECOND;
+}
