@@ -147,6 +147,37 @@ async function findsHotKey(visitor: Visitor): Promise<void> {
   assert.doesNotMatch(String(await visitor.page.getByLabel('Findings').textContent()), /hot:/);
 }
 
+async function groupsActivity(visitor: Visitor): Promise<void> {
+  const workers = await Promise.all([0, 0, 1].map((i) => RawClient.connect({ port: cluster.node(i).port })));
+  await redis.pipeline([
+    ['CONFIG', 'SET', 'slowlog-log-slower-than', 0, 'slowlog-max-len', 100_000],
+    ['SLOWLOG', 'RESET'],
+  ]);
+  try {
+    await visitor.visit('Activity');
+    await visitor.pressButton(visitor.region('Big keys'), 'Scan');
+    await visitor.page.getByText('All keys examined').waitFor();
+    for (const worker of workers) await worker.call('HELLO', 2, 'AUTH', 'admin', 'secret', 'SETNAME', 'pool');
+    const busy = 'for i = 1, 3e5 do end';
+    for (let i = 0; i < 5; i++) await workers[0]?.call('EVAL', busy, 1, `report:${i}`);
+    await redis.call('CONFIG', 'SET', 'slowlog-log-slower-than', 10_000);
+    const slow = visitor.region('Slow commands');
+    await slow.locator('tr', { hasText: 'EVAL report:*' }).locator('[data-title=Times]', { hasText: /^5$/ }).waitFor();
+    assert.match(JSON.stringify(await read('SLOWLOG', 'GET', 128)), /"SCAN"/);
+    assert.doesNotMatch(String(await slow.textContent()), /SCAN|console/);
+    const clients = visitor.region('Clients');
+    await visitor.pressButton(clients, 'Refresh');
+    await clients.locator('tr', { hasText: 'pool' }).getByText('2 nodes').waitFor();
+    await visitor.look('activity-groups');
+    await visitor.type(clients, 'Filter clients', 'pool');
+    await clients.locator('tbody tr').nth(2).waitFor();
+    assert.equal(await clients.locator('tbody tr').count(), 3);
+  } finally {
+    await redis.call('CONFIG', 'SET', 'slowlog-log-slower-than', 10_000, 'slowlog-max-len', 128);
+    await Promise.all(workers.map((worker) => worker.close()));
+  }
+}
+
 async function resolvesSiblings(visitor: Visitor): Promise<void> {
   const name = nasty('cart:');
   await redis.call('DEL', name);
@@ -448,6 +479,7 @@ async function createsEveryType(visitor: Visitor): Promise<void> {
 const SCENES = {
   'the dead node': findsDeadNode,
   'the hot key, big keys and clients': findsHotKey,
+  'groups of slow commands and of clients': groupsActivity,
   'two siblings': resolvesSiblings,
   'a key of each type': editsEveryType,
   'a new key of each family': createsEveryType,

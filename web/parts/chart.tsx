@@ -45,7 +45,8 @@ export function Chart({ title, times, lines, isBytes, format, onPick }: ChartPro
     const options: UPlot.Options = {
       width: target.clientWidth,
       height: HEIGHT,
-      padding: [10, 18, 0, 0],
+      // The last label of the time axis may be centred on its end.
+      padding: [10, 26, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
       scales: {

@@ -6,13 +6,13 @@
 import { KEY_AT, keyOfHead } from '../../keyspace/rows/row-key.ts';
 import type { RowName } from '../../keyspace/rows/row-name.ts';
 import { bytesOf } from '../../util/bytes.ts';
+import { prefixBeforeId } from '../../util/key-prefix.ts';
 import { gatherLimits } from './limits.ts';
 import type { Sample } from './sampler.ts';
 
 /** The windows of one period. A finding rests on the current period and the one before, so on one or two minutes. */
 const PERIOD_WINDOWS = 30;
 const MAX_PREFIXES = 64;
-const MAX_PREFIX_LENGTH = 64;
 
 export interface UntaggedPrefix {
   /** In latin1. */
@@ -83,13 +83,7 @@ export class UntaggedPrefixes {
   }
 }
 
-/**
- * Returns what precedes a key's id. That is taken to be its first part with a digit, or else its last part. Returns undefined
- * for a key that has a hash tag.
- */
+/** Returns undefined for a key that has a hash tag. */
 export function prefixOf(key: string): string | undefined {
-  if (/\{[^}]+\}/.test(key)) return undefined;
-  const [beforeDigit = ''] = /^[^\d\0]*/.exec(key) ?? [];
-  const [parts = ''] = /^.*[:/.|_#-]/s.exec(beforeDigit) ?? [];
-  return parts.slice(0, MAX_PREFIX_LENGTH);
+  return /\{[^}]+\}/.test(key) ? undefined : prefixBeforeId(key);
 }
