@@ -266,7 +266,7 @@ export const clusterOptions = {
     change: 'live',
     summary: "use the one-round fast path for small writes; no: send every write to the key's coordinator",
   }),
-  'cluster-journals': choice({
+  'cluster-leases': choice({
     initial: 'all',
     choices: ['no', 'slot', 'all'],
     change: 'live',

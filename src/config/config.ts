@@ -44,7 +44,7 @@ const ALL: ReadonlyMap<string, Option<unknown>> = new Map<string, Option<unknown
 const ALL_NAMES: readonly string[] = [...ALL.keys(), ...Object.keys(ALIASES), ...STATEMENT_NAMES];
 
 /** Options that need `enable-protected-configs` to be changed at runtime; that is fixed at the start here. */
-const PROTECTED = new Set(['dir', 'dbfilename']);
+export const PROTECTED = new Set(['dir', 'dbfilename']);
 
 /** Directives whose values no error and no log shows. */
 const SECRET = new Set([

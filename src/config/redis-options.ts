@@ -340,8 +340,15 @@ export const redisOptions: Readonly<Record<string, Option<unknown>>> = {
   ...testing,
 };
 
-/** Older and other names that Redis and Valkey accept: name → current name. */
+/**
+ * The names that earlier releases have for directives, by the current name. CONFIG REWRITE adds a line under that name,
+ * since those releases would not start with the current one.
+ */
+export const RELEASED_NAMES: Readonly<Record<string, string>> = { 'cluster-leases': 'cluster-journals' };
+
+/** Older and other names that Redis, Valkey or an earlier release accept: name → current name. */
 export const ALIASES: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(Object.entries(RELEASED_NAMES).map(([name, released]) => [released, name])),
   aof_rewrite_cpulist: 'aof-rewrite-cpulist',
   bgsave_cpulist: 'bgsave-cpulist',
   bio_cpulist: 'bio-cpulist',

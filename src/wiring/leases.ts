@@ -37,8 +37,8 @@ export const leasesModule = defineClusterModule({
       hadRelay: (member) => bus.lastCapabilitiesOf(keeper.nameOf(member))?.has('parcels') !== false,
       isAllowed: ({ isWide, home }) =>
         isWide
-          ? config.get('cluster-journals') === 'all' && (home < FIRST_HOMES || !config.get('preserve-downgrade'))
-          : config.get('cluster-journals') !== 'no',
+          ? config.get('cluster-leases') === 'all' && (home < FIRST_HOMES || !config.get('preserve-downgrade'))
+          : config.get('cluster-leases') !== 'no',
       coordinates: (slot) => forwarder.coordinatorOf(slot) === keeper.self,
       runsAlone(slot) {
         const { current } = keeper.replicas(slot);

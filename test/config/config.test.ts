@@ -432,6 +432,21 @@ test('CONFIG REWRITE keeps comments and order', async () => {
   assert.equal(readFileSync(config.path as string, 'utf8'), text);
 });
 
+test('a renamed directive keeps its released name, and CONFIG REWRITE adds no line that a release cannot read', async () => {
+  const rewritten = async (text: string, name: string): Promise<string[]> => {
+    const config = load(text);
+    await config.set([[name, 'no']]);
+    assert.equal(config.get('cluster-leases'), 'no');
+    assert.deepEqual(config.matching(['cluster-journals']), [['cluster-journals', 'no']]);
+    config.rewrite(disk);
+    return readFileSync(config.path as string, 'utf8').match(/^cluster-.*/gm) ?? [];
+  };
+  assert.equal(load('cluster-journals slot\n').get('cluster-leases'), 'slot');
+  assert.deepEqual(await rewritten('', 'cluster-leases'), ['cluster-journals no']);
+  assert.deepEqual(await rewritten('cluster-journals slot\n', 'cluster-leases'), ['cluster-journals no']);
+  assert.deepEqual(await rewritten('cluster-leases slot\n', 'cluster-journals'), ['cluster-leases no']);
+});
+
 test('CONFIG REWRITE without a file is refused', () => {
   assert.throws(
     () => Config.initial().rewrite(disk),

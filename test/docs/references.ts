@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
+import { PROTECTED } from '../../src/config/config.ts';
 import type { ChangeTime } from '../../src/config/option.ts';
 import { defaultText, optionGroups } from '../../src/config/option-groups.ts';
 import { type OptionName, options } from '../../src/config/option-table.ts';
@@ -69,7 +70,7 @@ function directivesPage(): string {
     const { summary, change } = options[name];
     const shown = inRedis.has(name) || ALSO_IN_REDIS.test(name) ? `\`${name}\`` : `**\`${name}\`**`;
     const initial = defaultText(name) === '' ? 'empty' : `\`${defaultText(name)}\``;
-    return `| ${shown} | ${initial} | ${CONFIG_SET[change]} | ${summary.replaceAll(/[|<*]/g, '\\$&')} |`;
+    return `| ${shown} | ${initial} | ${CONFIG_SET[PROTECTED.has(name) ? 'start' : change]} | ${summary.replaceAll(/[|<*]/g, '\\$&')} |`;
   };
   const header = '| directive | default | CONFIG SET | meaning |\n|---|---|---|---|';
   const sections = optionGroups.map(({ title, names }) => `## ${title}\n\n${header}\n${names.map(rowOf).join('\n')}`);

@@ -111,7 +111,7 @@ export class Gatherer {
     // An upgrade moves no data, so such a cluster gathers only once an operator has given it a scatter width.
     if (scatter.width === 0 || !config.get('cluster-gathering')) return false;
     // Without wide leases, gathering would gain nothing.
-    return config.get('cluster-journals') === 'all' && allReachableSupport(keeper, 'gathering');
+    return config.get('cluster-leases') === 'all' && allReachableSupport(keeper, 'gathering');
   }
 
   /** The rebalancer finds the moves in the document, and runs them like its own. */

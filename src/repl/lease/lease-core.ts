@@ -90,7 +90,7 @@ export type LeaseEvent =
   /** This node's replica shows that another node has taken the journal over. */
   | { readonly kind: 'revoked' }
   /**
-   * The periodic check that the lease is still useful. `isAllowed` says whether the setting `cluster-journals` still
+   * The periodic check that the lease is still useful. `isAllowed` says whether the setting `cluster-leases` still
    * permits the lease.
    */
   | { readonly kind: 'review'; readonly isAllowed: boolean }

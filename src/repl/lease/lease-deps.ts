@@ -30,7 +30,7 @@ export interface LeaseDeps {
   readonly late: LatePeers;
   /** Whether the member could relay when it was last connected, or has not been connected yet. */
   hadRelay(member: MemberId): boolean;
-  /** Whether the setting `cluster-journals` allows a lease on the slots of `span`. */
+  /** Whether the setting `cluster-leases` allows a lease on the slots of `span`. */
   isAllowed(span: Span): boolean;
   /** Computes the slot's Merkle hashes if they are unknown. The promise resolves even if the computation fails. */
   know(slot: number): Promise<void>;

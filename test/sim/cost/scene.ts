@@ -74,7 +74,7 @@ export class Scene {
   /** The client is as far from the first keys as the shape allows, and the writer is at their coordinator. */
   static async open(shape: WalkedShape, size: number): Promise<Scene> {
     const { nodes, isLeased = false } = shape;
-    const rig = await Rig.open({ ...shape, flags: [...PIECES, '--cluster-journals', isLeased ? 'all' : 'no'] });
+    const rig = await Rig.open({ ...shape, flags: [...PIECES, '--cluster-leases', isLeased ? 'all' : 'no'] });
     const replicasOf = (tag: string): number[] => (nodes === 1 ? [0] : rig.stage.replicasOf(tag));
     const near = replicasOf('a');
     const far =

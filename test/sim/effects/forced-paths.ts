@@ -30,7 +30,7 @@ export interface ForcedPath {
   force(stage: Stage): Promise<Venue> | Venue;
 }
 
-const NO_LEASES = ['--cluster-journals', 'no'];
+const NO_LEASES = ['--cluster-leases', 'no'];
 const TAGS = ['a', 'b', 'c', 'd', 'e'];
 
 function runnersOf({ machines }: Stage): ClusterRunner[] {

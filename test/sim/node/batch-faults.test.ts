@@ -25,7 +25,7 @@ for (const writes of ['MSET #a 1 #b 1, SET #k new, MSET #a 2 #b 2', 'MULTI, SET 
   scenario(`WAIT does not count a replica that has only the locks of "${writes}"`, async (seed) => {
     const stage = await distantNodes(3, seed);
     const tag = keyWith(stage, ([first]) => first === 0);
-    await stage.ask(0, 'CONFIG', 'SET', 'cluster-journals', 'no');
+    await stage.ask(0, 'CONFIG', 'SET', 'cluster-leases', 'no');
     assert.equal(await stage.askAll(0, commandsOf('MSET #a 0 #b 0 #k old, WAIT 2 1000', tag)), ':2');
     await stage.loop.advance(200);
     const unlocked = await stage.versionAt(2, `${tag}k`);

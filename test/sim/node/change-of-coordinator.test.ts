@@ -25,7 +25,7 @@ void test('when a wide lease ends, its holder does not compete with the coordina
     while (stage.openJournals(holder) === 0) await first.redis.call('MSET', 'a', 1, 'b', 2);
     await fill?.(first);
     // The contention for the stream would keep the lease open.
-    await first.redis.call('CONFIG', 'SET', 'cluster-journals', 'no');
+    await first.redis.call('CONFIG', 'SET', 'cluster-leases', 'no');
     await Promise.all(
       players.map(async (player) => {
         while (stage.openJournals(holder) > 0) await step(player);

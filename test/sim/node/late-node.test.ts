@@ -20,7 +20,7 @@ import type { RowLock } from '../../../src/keyspace/state/row-lock.ts';
 const SOON_MS = 200;
 
 async function calmStage(seed: number): Promise<Stage> {
-  const stage = await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000, flags: ['--cluster-journals', 'no'] });
+  const stage = await Stage.open({ nodes: 3, seed, requestTimeoutMs: 5_000, flags: ['--cluster-leases', 'no'] });
   await stage.withFastDisks().loop.advance(2_000);
   return stage;
 }

@@ -103,7 +103,7 @@ for (const nodes of [3, 5]) {
 }
 
 scenario('plain writes get their share of a key that transactions at five nodes lock without a pause', async (seed) => {
-  const stage = (await Stage.open({ nodes: 5, seed, flags: ['--cluster-journals', 'no'] })).withFastDisks();
+  const stage = (await Stage.open({ nodes: 5, seed, flags: ['--cluster-leases', 'no'] })).withFastDisks();
   const endUs = stage.loop.nowUs + 400_000;
   const go = async (index: number, ...words: string[]): Promise<number> => {
     let served = 0;

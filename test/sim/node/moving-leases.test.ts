@@ -132,7 +132,7 @@ for (const role of ['holder', 'staying', 'leaving', 'new'] as const) {
 scenario(
   'a wide lease without a holder is revoked while its home slot moves to nodes that lack its keys',
   async (seed) => {
-    const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec', flags: ['--cluster-journals', 'all'] });
+    const stage = await Stage.open({ nodes: 5, seed, appendfsync: 'everysec', flags: ['--cluster-leases', 'all'] });
     const partsAt = (node: number): ReturnType<typeof clusterOf> => clusterOf(must(stage.machines[node], 'a machine'));
     const slotOf = (key: string): number => slotOfRow(rowOf(key));
     const spans = new WideSpans(partsAt(0).keeper);

@@ -120,7 +120,7 @@ export async function runOutcomeScene(seed: number, setting = settingOf(seed)): 
   const stage = await Stage.open({ nodes, seed });
   const { loop, machines, network } = stage;
   for (let index = 0; index < nodes; index++) {
-    const reply = await stage.ask(index, 'CONFIG', 'SET', 'request-timeout', '5000', 'cluster-journals', journals);
+    const reply = await stage.ask(index, 'CONFIG', 'SET', 'request-timeout', '5000', 'cluster-leases', journals);
     if (reply !== '+OK') throw new Error(`CONFIG SET was answered with ${reply}`);
   }
   await loop.advance(READY_MS);

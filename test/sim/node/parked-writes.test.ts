@@ -84,11 +84,11 @@ scenario('a replica that recovers from a power loss alone takes writes at level 
   await expectAfterHealing(stage, '$alone');
 });
 
-scenario('cluster-journals decides which journals are opened, and closes the others', async (seed) => {
+scenario('cluster-leases decides which journals are opened, and closes the others', async (seed) => {
   const stage = await Stage.open({ nodes: 3, seed });
   const allow = async (which: string): Promise<void> => {
     for (const index of [0, 1, 2])
-      assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'cluster-journals', which), '+OK');
+      assert.equal(await stage.ask(index, 'CONFIG', 'SET', 'cluster-leases', which), '+OK');
   };
   await allow('no');
   assert.equal(await openJournal(stage, '{a}other'), false);

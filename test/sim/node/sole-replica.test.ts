@@ -45,7 +45,7 @@ scenario(
 scenario('no increment at the only replica is lost beside transactions across nodes', async (seed) => {
   const { stage, replica, other } = await stageFor(seed, 'k');
   const far = Array.from({ length: 64 }, (_, i) => `far${i}`).find((key) => stage.replicasOf(key)[0] === other) ?? '';
-  for (const index of [replica, other]) await stage.ask(index, 'CONFIG', 'SET', 'cluster-journals', 'no');
+  for (const index of [replica, other]) await stage.ask(index, 'CONFIG', 'SET', 'cluster-leases', 'no');
   // A slow link keeps the key locked for long enough that the increments meet the lock.
   stage.network.lag(machineName(other), machineName(replica), 10_000);
   const replies: Promise<string | undefined>[] = [];

@@ -54,7 +54,7 @@ export class HeavyScene {
     const rig = await Rig.open({
       ...shape,
       mostAtOnce: MOST_AT_ONCE,
-      flags: ['--cluster-journals', isLeased ? 'all' : 'no', '--cluster-copy-threshold', String(COPY_THRESHOLD)],
+      flags: ['--cluster-leases', isLeased ? 'all' : 'no', '--cluster-copy-threshold', String(COPY_THRESHOLD)],
     });
     const replicasOf = (tag: string): number[] => (nodes === 1 ? [0] : rig.stage.replicasOf(tag));
     const near = replicasOf('a');
