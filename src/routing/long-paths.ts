@@ -45,7 +45,8 @@ export class LongPaths implements LongHost<View> {
   take(view: View, change: LongChange, call: () => LongCall<View>): void {
     const { write, given } = this;
     if (write === undefined) {
-      if (change.isCertain || isLong(view, change.make(CellsAhead.discarding(this.keyspace.store)))) this.leave();
+      const isCertain = change.visits > view.mostInPlace(elementsOf(view));
+      if (isCertain || isLong(view, change.make(CellsAhead.discarding(this.keyspace.store)))) this.leave();
     } else if (given.hasGuessed) {
       // The transaction locks the keys that it has guessed, and runs again.
       given.missed ??= new Set();

@@ -15,6 +15,8 @@ export interface Becoming {
   readonly expiresAtMs: number;
   /** Whether it is so much work that it should take several ticks, if it may. */
   readonly isLong: boolean;
+  /** As in `LongChange`. */
+  readonly visits?: number;
 }
 
 /** Writes the cells and returns the reply, copied. If no cells are begun the row stays as it is. */
@@ -28,7 +30,7 @@ export type MakeReply = (cells: CellsAhead) => Sliced<Reply>;
 export function inTicks(
   view: View,
   row: Row,
-  { type, expiresAtMs, isLong }: Becoming,
+  { type, expiresAtMs, isLong, visits = 0 }: Becoming,
   make: MakeReply,
 ): Reply | undefined {
   const made = view.made(row);
@@ -38,7 +40,7 @@ export function inTicks(
     // The result of `make`.
     return made.answer as Reply;
   }
-  if (isLong && view.maySpanTicks) throw new LongChange(row, make);
+  if (isLong && view.maySpanTicks) throw new LongChange(row, make, { visits });
   return undefined;
 }
 

@@ -79,7 +79,8 @@ export const algebraSetCommands: readonly Command[] = [
       'O(N*M) for N members of the smallest of M sets',
     ),
     run: (view, args) => inOneGo(countIntersection(view, args, true)),
-    isLong: (view, args) => isLong(view, args, INTERSECTION, { from: 2, end: 2 + NUMBERED.find(args).length }),
+    isLong: (view, args) =>
+      visitsOf(view, args, INTERSECTION, { from: 2, end: 2 + NUMBERED.find(args).length }) > SLICED_FROM,
     runSliced: (view, args) => countIntersection(view, args, false),
   }),
 ];
@@ -97,7 +98,7 @@ function both(name: string, summary: string, algebra: Algebra, complexity: strin
       access: 'read',
       doc: setDoc(summary, '1.0.0', complexity),
       run: (view, args) => membersOf(view, args, algebra),
-      isLong: (view, args) => isLong(view, args, algebra, { from: 1, end: args.count }),
+      isLong: (view, args) => visitsOf(view, args, algebra, { from: 1, end: args.count }) > SLICED_FROM,
       runSliced: (view, args) => membersOfSliced(view, args, algebra),
     }),
     setCommand({
@@ -131,8 +132,8 @@ function* membersOfSliced(view: View, args: Args, algebra: Algebra): Sliced<Repl
 }
 
 function store(view: View, args: Args, algebra: Algebra): Reply {
-  const sets = { from: 2, end: args.count };
-  const becoming = { type: rowType.SET, expiresAtMs: 0, isLong: isLong(view, args, algebra, sets) };
+  const visits = visitsOf(view, args, algebra, { from: 2, end: args.count });
+  const becoming = { type: rowType.SET, expiresAtMs: 0, isLong: visits > SLICED_FROM, visits };
   const stored = inTicks(view, rowAt(view, args, 1), becoming, (cells) => storeSliced(view, args, algebra, cells));
   if (stored !== undefined) return stored;
   const steps = algebra.steps(setsAt(view, args, { from: 2, inOneTick: true }), true);
@@ -189,14 +190,14 @@ function setsAt(
   return sets;
 }
 
-/** Whether the sets in arguments [from, end) are so large that the reply is made in slices. Throws `Miss`. */
-function isLong(view: View, args: Args, { work }: Algebra, { from, end }: { from: number; end: number }): boolean {
+/** About how many members of the sets in arguments [from, end) are visited. Throws `Miss`. */
+function visitsOf(view: View, args: Args, { work }: Algebra, { from, end }: { from: number; end: number }): number {
   const counts: number[] = [];
   for (let i = from; i < end; i++) {
     const row = rowAt(view, args, i);
     if (row.live && row.type === rowType.SET) counts.push(view.elements(row).count);
   }
-  return counts.length > 0 && work(counts) > SLICED_FROM;
+  return counts.length > 0 ? work(counts) : 0;
 }
 
 function intersect(sets: readonly (Elements | undefined)[], mayLookUp: boolean): ElementSteps | undefined {

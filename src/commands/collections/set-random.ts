@@ -72,7 +72,7 @@ function pop(view: View, args: Args, { random }: Context): Reply {
     return made.answer as Reply;
   }
   if (view.maySpanTicks && Math.min(count, members.count) > view.mostInPlace(members.count)) {
-    throw new LongChange(row, (cells) => popSliced(members, count, random, cells), { isCertain: true });
+    throw new LongChange(row, (cells) => popSliced(members, count, random, cells), { visits: Infinity });
   }
   const picked = inOneGo(pickDifferent(walkable(members), count, random));
   if (picked.length === members.count) view.remove(row);

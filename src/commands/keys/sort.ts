@@ -168,7 +168,10 @@ function sort(view: View, args: Args, mayStore: boolean, context: Context): Repl
   const options = sortOptions(args, mayStore, context.isOfScript);
   const row = rowAt(view, args, 1);
   if (options.storeAt !== 0) {
-    const becoming = { type: rowType.LIST, expiresAtMs: 0, isLong: isLargeRow(view, row) && isAlone(options) };
+    const isLong = isLargeRow(view, row) && isAlone(options);
+    // With a constant BY, only the requested elements are read.
+    const visits = isLong && options.by === undefined ? view.elements(row).count : 0;
+    const becoming = { type: rowType.LIST, expiresAtMs: 0, isLong, visits };
     const target = rowAt(view, args, options.storeAt);
     const stored = inTicks(view, target, becoming, (cells) => storeSliced(view, row, options, cells));
     if (stored !== undefined) return stored;

@@ -258,7 +258,7 @@ function merge(view: View, args: Args, context: Context): Reply {
   const made = view.made(row);
   if (made !== undefined) putAll(replaced(), made.answer as Elements);
   else if (view.maySpanTicks)
-    throw new LongChange(row, () => mergedApart(sources, compression, args, context), { isCertain: true });
+    throw new LongChange(row, () => mergedApart(sources, compression, args, context), { visits: Infinity });
   else {
     const operation = mergeOf(sources);
     operate(replaced(), operation, args, context);

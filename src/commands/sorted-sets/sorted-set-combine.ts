@@ -214,13 +214,13 @@ function isLong(view: View, args: Args, operation: Operation): boolean {
     const isOne = row.live && (row.type === rowType.SORTED_SET || row.type === rowType.SET);
     return isOne ? view.elements(row).count : 0;
   });
-  return isLongWork(counts, operation);
+  return visitsOf(counts, operation) > SLICED_FROM;
 }
 
-function isLongWork(counts: readonly number[], operation: Operation): boolean {
-  if (operation === 'inter') return minOf(counts) > SLICED_FROM;
-  if (operation === 'diff') return (counts[0] ?? 0) > SLICED_FROM;
-  return counts.reduce((sum, count) => sum + count, 0) > SLICED_FROM;
+function visitsOf(counts: readonly number[], operation: Operation): number {
+  if (operation === 'inter') return minOf(counts);
+  if (operation === 'diff') return counts[0] ?? 0;
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
 function store(view: View, args: Args, operation: Operation): Reply {
@@ -228,7 +228,8 @@ function store(view: View, args: Args, operation: Operation): Reply {
   const request = requestOf(view, args, { ...words, inOneTick: true });
   const target = rowAt(view, args, 1);
   const counts = request.sources.map(({ count }) => count);
-  const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong: isLongWork(counts, operation) };
+  const visits = visitsOf(counts, operation);
+  const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong: visits > SLICED_FROM, visits };
   const stored = inTicks(view, target, becoming, function* (cells) {
     const lasting = requestOf(view, args, { ...words, inOneTick: false });
     return yield* storeScoredSliced(cells, yield* combineSliced(lasting, operation));

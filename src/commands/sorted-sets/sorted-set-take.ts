@@ -66,7 +66,7 @@ function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   const limit = view.maySpanTicks ? view.mostInPlace(set.count, 2) : Infinity;
   const members = set.list(range, Math.min(most, limit + 1), skip);
   if (members.length > limit)
-    throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells), { isCertain: true });
+    throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells), { visits: Infinity });
   if (members.length === set.count && members.length > 1) view.remove(row);
   else for (const each of members) set.drop(each);
   view.removeIfEmpty(row);

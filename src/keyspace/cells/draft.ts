@@ -53,7 +53,7 @@ export function draftOf<T>(
     const draft = new Draft(view, row, cells);
     return { answer: yield* work(draft), type: draft.type, traces: draft.traces };
   };
-  throw new LongChange(row, make, { isCertain: true });
+  throw new LongChange(row, make, { visits: Infinity });
 }
 
 function install<T>(view: View, row: Row, cells: CellsAhead, { answer, type, traces }: Drafted<T>): T {

@@ -36,14 +36,17 @@ export type Make = (cells: CellsAhead) => Slices<unknown>;
 export class LongChange {
   readonly row: Row;
   readonly make: Make;
-  /** Otherwise the slices may end soon, as when a search finds its element early. A cluster then tries a few at once. */
-  readonly isCertain: boolean;
+  /**
+   * How many elements the slices are known to visit; Infinity if the change is long in any case. If these are few, the
+   * slices may end soon, as when a search finds its element early. A cluster then tries a few at once.
+   */
+  readonly visits: number;
 
   /** `row` is the row that gets new cells. */
-  constructor(row: Row, make: Make, { isCertain = false } = {}) {
+  constructor(row: Row, make: Make, { visits = 0 } = {}) {
     this.row = row;
     this.make = make;
-    this.isCertain = isCertain;
+    this.visits = visits;
   }
 }
 

@@ -384,7 +384,7 @@ export class View extends DatabaseView {
       return;
     }
     if (this.maySpanTicks && source.count > LONG_ELEMENTS && source.base instanceof CellElements) {
-      throw new LongChange(to, (cells) => copyCells(scanAll(source), source.meta, cells));
+      throw new LongChange(to, (cells) => copyCells(scanAll(source), source.meta, cells), { visits: source.count });
     }
     if (from.isInPieces) {
       this.setPieces(to, this.pieces(from).copyFor(to), from.expiresAtMs);

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { scenario } from '../node/scenario.ts';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
+import { CellsAhead } from '../../../src/keyspace/cells/cells-ahead.ts';
 import { must } from '../../../src/util/assert.ts';
 import { HEAVY_CASES } from './heavy-cases.ts';
 import { WAYS } from './heavy-scene.ts';
@@ -30,3 +31,23 @@ for (const [shape, pattern] of [
     assert.equal(runs, cases.length * WAYS.length);
   });
 }
+
+scenario('a leaseholder tries the slices of a long write only if its size is not known', async () => {
+  const discarding = mock.method(CellsAhead, 'discarding');
+  const trialsOf = async (pattern: RegExp): Promise<number[]> => {
+    const cases = HEAVY_CASES.filter((text) => pattern.test(text));
+    const trials: number[] = [];
+    for await (const { where, failure } of walk('3-leased', must(SHAPES['3-leased'], 'a shape'), cases, ['alone'])) {
+      assert.equal(failure, undefined, where);
+      trials.push(discarding.mock.callCount());
+      discarding.mock.resetCalls();
+    }
+    return trials;
+  };
+  try {
+    assert.deepEqual(await trialsOf(/^(?:[SZ]UNIONSTORE|SORT @list DESC STORE) /), [0, 0, 0]);
+    assert.ok((await trialsOf(/^ZRANGESTORE /)).some((count) => count > 0));
+  } finally {
+    discarding.mock.restore();
+  }
+});
