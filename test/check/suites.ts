@@ -272,7 +272,7 @@ export const SUITES: Readonly<Record<string, Suite>> = {
     path: 'test/soak/main',
     lane: 'alone',
     runs: ['--minutes 10 --seed 1 --reshaping 0.8', '--minutes 3 --seed 2 --no-upgrade --io-threads 3'],
-    needs: ['network namespaces', 'tar', 'git history'],
+    needs: ['network namespaces', 'tar', 'git history', 'redis-server'],
   }),
   coverage: program({
     about: 'the branches of the core that a check runs',

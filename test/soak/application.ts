@@ -13,6 +13,11 @@ const USERS = { app: ['+@all', '-@admin'], batch: ['+@all'] };
 /** These steps take a machine down without moving its clients, so they count as faults. */
 const OUTAGES = ['upgrade', 'restart', 'replace'];
 
+/** In these steps no pace or latency is demanded. The application is stopped for a restore. */
+export const INTERRUPTIONS = [...OUTAGES, 'restore'];
+
+type Step = (client: Client, dueMs: number) => Promise<unknown>;
+
 export class Application {
   readonly site: Site;
   readonly random: Prng;
@@ -50,21 +55,19 @@ export class Application {
     });
   }
 
-  /** Repeats the step on a connection of its own, with about this pause. */
-  repeat(pauseMs: number | (() => number), step: (client: Client) => Promise<unknown>): void {
-    const client = this.newClient();
-    const loop = async (): Promise<never> => {
-      for (;;) {
-        const usualMs = typeof pauseMs === 'number' ? pauseMs : pauseMs();
-        await sleep((usualMs / this.pace.value) * (0.5 + this.random.next()));
-        if (this.isStopped) continue;
-        this.running++;
-        client.recycle();
-        await step(client).catch(unavailable);
-        this.running--;
-      }
-    };
-    loop().catch((error: unknown) => this.site.timeline.violate(error));
+  /** Repeats the step on a connection of its own. Its part of the pace is in proportion to `weight`. */
+  repeat(weight: number, step: Step): void {
+    const { pace, site, random } = this;
+    const intervalMs = pace.join(weight);
+    this.loop(step, (dueMs) => {
+      const isCounted = !this.isStopped && !site.timeline.wasDisturbed(dueMs, INTERRUPTIONS);
+      return pace.next(dueMs, intervalMs() * (0.5 + random.next()), performance.now(), isCounted);
+    });
+  }
+
+  /** The same for a step whose purpose needs about this pause, whatever the pace is. */
+  every(pauseMs: number, step: Step): void {
+    this.loop(step, () => performance.now() + pauseMs * (0.5 + this.random.next()));
   }
 
   async stop(): Promise<void> {
@@ -81,6 +84,21 @@ export class Application {
     const { waitsMs } = this;
     this.waitsMs = [];
     return waitsMs.sort((a, b) => a - b);
+  }
+
+  private loop(step: Step, nextDueMs: (lastDueMs: number) => number): void {
+    const client = this.newClient();
+    const loop = async (): Promise<never> => {
+      for (let dueMs = nextDueMs(performance.now()); ; dueMs = nextDueMs(dueMs)) {
+        await sleep(Math.max(0, dueMs - performance.now()));
+        if (this.isStopped) continue;
+        this.running++;
+        client.recycle();
+        await step(client, dueMs).catch(unavailable);
+        this.running--;
+      }
+    };
+    loop().catch((error: unknown) => this.site.timeline.violate(error));
   }
 
   private observe(exchange: Exchange): void {

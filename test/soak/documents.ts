@@ -9,7 +9,7 @@ import { Consumer } from './consumer.ts';
 
 const PREFIX = 'doc:';
 const KEYS = times(200, (i) => PREFIX + i);
-const PAUSE_MS = 50;
+const WEIGHT = 20;
 const WRITES_PER_CHECK = 300;
 
 /** A write is repeated until it is acknowledged. The guard keeps an uncertain attempt from undoing a later write. */
@@ -33,7 +33,7 @@ export class Documents {
   private constructor(application: Application) {
     this.application = application;
     this.consumer = new Consumer(application.site, PREFIX);
-    application.repeat(PAUSE_MS, (client) => this.step(client));
+    application.repeat(WEIGHT, (client) => this.step(client));
   }
 
   /** Requires: no document is being written. */

@@ -6,7 +6,7 @@ import type { Application } from './application.ts';
 import { type Client, insist, unavailable } from './client.ts';
 
 const PLAYERS = 6;
-const PAUSE_MS = 100;
+const WEIGHT = 10;
 
 /** The patterns draw the names of many keys from a billion. Here they have only so many. */
 const MAX_CHOICES = 200;
@@ -33,9 +33,9 @@ const OTHER_TYPES = [
 /** Now and then some slots with tombstones are so busy that their replicas are never equal, which the purge must cope with. */
 const BURST = { pauseMs: 4_000, lengthMs: 3_000, writers: 2, tags: times(6, (i) => `{busy${i}}`) };
 
-async function burst(client: Client, writers: readonly Client[], lengthMs: number): Promise<void> {
+async function burst(client: Client, writers: readonly Client[]): Promise<void> {
   await client.pipeline(BURST.tags.map((tag) => ['SET', tag + Date.now(), 1, 'PX', 500]));
-  const untilMs = performance.now() + lengthMs;
+  const untilMs = performance.now() + BURST.lengthMs;
   const write = async (writer: Client, me: number): Promise<void> => {
     writer.recycle();
     // At this level, the writes follow one another faster than they reach the other replicas.
@@ -72,14 +72,9 @@ export async function startEveryday(application: Application): Promise<void> {
   const patterns = [...PATTERNS.values()];
   for (const lines of [...OTHER_TYPES, TRIMMING]) patterns.push({ step: actionOf(lines) });
   const writers = times(BURST.writers, () => application.newClient());
-  // A burst saturates any machine, so a slow one gets the same share of them in shorter pieces.
-  const scaled = (ms: number): number => ms * Math.min(1, application.pace.value);
-  application.repeat(
-    () => scaled(BURST.pauseMs),
-    (client) => burst(client, writers, scaled(BURST.lengthMs)),
-  );
+  application.every(BURST.pauseMs, (client) => burst(client, writers));
   for (let me = 0; me < PLAYERS; me++) {
-    application.repeat(PAUSE_MS, async (client) => {
+    application.repeat(WEIGHT, async (client) => {
       const { fill, step, writer } = random.pick(patterns);
       const player = playerOn(client, me);
       try {

@@ -13,7 +13,7 @@ const HELP = `npm run suite -- soak [options]
   --minutes N        after this time no step or fault begins (default 20)
   --seed N           repeats the choices, but not the timing
   --reshaping SHARE  the part of the time in which nodes, shards and replicas change (default 0.4)
-  --pace SHARE       divides the pauses of clients and chores (default: what the machine sustains)
+  --pace SHARE       the clients' steps a second, as a share of the SETs that redis-server sustains (default 0.002)
   --no-upgrade       founds the cluster with this build, which leaves a short run more time for faults
   --io-threads N     starts every machine with this value of io-threads (default 1)
   --plant NAME       runs a package with a planted fault, which must fail: ${Object.keys(PLANTS).join(', ')}
@@ -26,7 +26,7 @@ const { values } = commandLine(
       minutes: { type: 'string', default: '20' },
       seed: { type: 'string', default: String(Math.floor(Math.random() * 1e9)) },
       reshaping: { type: 'string', default: '0.4' },
-      pace: { type: 'string' },
+      pace: { type: 'string', default: '0.002' },
       'no-upgrade': { type: 'boolean', default: false },
       'io-threads': { type: 'string', default: '1' },
       plant: { type: 'string' },
@@ -34,8 +34,8 @@ const { values } = commandLine(
   },
   ['minutes', 'seed', 'reshaping', 'pace', 'io-threads'],
 );
-const pace = values.pace === undefined ? undefined : Number(values.pace);
-if (pace !== undefined && !(pace > 0)) refuse('--pace must be above 0');
+const share = Number(values.pace);
+if (!(share > 0)) refuse('--pace must be above 0');
 const plant =
   values.plant === undefined ? undefined : (PLANTS[values.plant] ?? refuse(`there is no plant ${values.plant}`));
 
@@ -50,7 +50,7 @@ async function soak(): Promise<number> {
     seed: Number(values.seed),
     lengthMs: 60_000 * Number(values.minutes),
     reshaping: Number(values.reshaping),
-    pace,
+    share,
     upgrades: !values['no-upgrade'],
   };
   const run = new Soak(new Site(timeline, installPackage(plant), Number(values['io-threads'])), plan);

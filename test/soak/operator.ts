@@ -9,6 +9,7 @@ import { until } from '../support/until.ts';
 import type { Application } from './application.ts';
 import type { Backups } from './backups.ts';
 import { PASSWORD } from './client.ts';
+import { runHeavyCommand } from './heavy-commands.ts';
 import type { Host } from './host.ts';
 import { Mistakes } from './mistakes.ts';
 import type { Site } from './site.ts';
@@ -55,7 +56,7 @@ export class Operator {
   }
 
   reshape(random: Prng, untilMs: number): Promise<void> {
-    return deal(random, () => REST_MS.shape, untilMs, [
+    return deal(random, REST_MS.shape, untilMs, [
       () => (this.site.hosts.length > MIN_HOSTS ? this.remove(random) : this.add()),
       () => this.replace(random),
       () => this.changeShards(random),
@@ -69,11 +70,14 @@ export class Operator {
     const { backups, site } = this;
     const chore = (name: string, work: () => Promise<unknown>) => () =>
       this.chores.take(() => this.step(name, '', work));
-    return deal(random, () => REST_MS.chores / this.application.pace.value, untilMs, [
+    return deal(random, REST_MS.chores, untilMs, [
       chore('snapshot', () => backups.snapshot()),
       chore('moment', () => backups.restoreMoment(random.next())),
       chore('verify', () => backups.verify()),
       chore('rotate key', () => backups.rotateKey(random.pick(['SIGTERM', 'SIGKILL']))),
+      chore('heavy command', async () => {
+        if (await runHeavyCommand(this.application.newClient(), random)) site.timeline.count('checks: heavy commands');
+      }),
       chore('policy', () => this.togglePolicy(random.pick(POLICIES))),
       chore('password', () =>
         site.ask(site.veteran, 'ACL', 'SETUSER', 'app', 'resetpass', `>${PASSWORD}`, `>${random.word()}`),
@@ -103,7 +107,7 @@ export class Operator {
       cuts = random.pick([outwards, inwards, [...outwards, ...inwards]]);
       for (const [from, to] of cuts) site.bridge.cut(from, to);
     };
-    return deal(random, () => REST_MS.faults, untilMs, [
+    return deal(random, REST_MS.faults, untilMs, [
       fault(
         'kill',
         (host) => host.kill(),
@@ -243,10 +247,10 @@ export class Operator {
 }
 
 /** Does the deeds in shuffled rounds, so that even a short run has most kinds. It begins none after `untilMs`. */
-async function deal(random: Prng, restMs: () => number, untilMs: number, deeds: readonly Deed[]): Promise<void> {
+async function deal(random: Prng, restMs: number, untilMs: number, deeds: readonly Deed[]): Promise<void> {
   for (;;) {
     for (const deed of random.shuffle([...deeds])) {
-      await sleep(Math.max(0, Math.min(2 * restMs() * random.next(), untilMs + 1 - performance.now())));
+      await sleep(Math.max(0, Math.min(2 * restMs * random.next(), untilMs + 1 - performance.now())));
       if (performance.now() >= untilMs) return;
       await deed();
     }

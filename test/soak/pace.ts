@@ -1,55 +1,66 @@
-/** Finds the load that this machine sustains, so that an error is the cluster's fault and not that of an overloaded test. */
+/**
+ * The soak's load is a fixed share of what redis-server sustains on this machine. A pace that followed the cluster would
+ * hide a cluster that gets slower.
+ */
 
-import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Site } from './site.ts';
+import { measure } from '../bench/redis-benchmark.ts';
+import { median } from '../bench/statistics.ts';
+import { startRedis } from '../support/redis-process.ts';
 
-/** A soak begins at this pace, since nodes are slowest before their code is optimized. */
-const LEAST = 0.1;
-const MOST = 2;
-const INTERVAL_MS = 6_000;
+const YARDSTICK = {
+  workload: 'set',
+  pipeline: 1,
+  clients: 50,
+  requests: 100_000,
+  keys: 10_000,
+  valueBytes: 1_000,
+} as const;
+const YARDSTICK_RUNS = 5;
 
-/** The veteran's event loop should run, or wait for a core, for this share of the time. The rest is left for peaks. */
-const TARGET_BUSY = 0.4;
+/** A client that is further behind than this leaves steps out, so that a fault does not end in a flood. */
+const MAX_BACKLOG_MS = 1_000;
 
-/** The steps are damped, because bursts and tools make one interval unlike the next. */
-export function nextPace(pace: number, busy: number): number {
-  const factor = Math.min(1.2, Math.sqrt(TARGET_BUSY / busy));
-  return Math.min(MOST, Math.max(LEAST, pace * factor));
+/** Returns the SETs a second that redis-server answers without pipelines. */
+export async function redisRate(): Promise<number> {
+  const server = await startRedis();
+  try {
+    const rates: number[] = [];
+    while (rates.length < YARDSTICK_RUNS) rates.push((await measure(server, YARDSTICK)).perSecond);
+    return median(rates);
+  } finally {
+    await server.stop();
+  }
 }
 
-/** The time for which the main thread has run or waited for a core. */
-function busyMsOf(pid: number): number {
-  const [runNs, waitNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ');
-  return (Number(runNs) + Number(waitNs)) / 1e6;
-}
-
+/** Divides the steps among the clients by their weights, and counts those that they do and leave out. */
 export class Pace {
-  /** The pauses of clients and chores are divided by this. */
-  value: number;
-  private isHeld: boolean;
+  readonly stepsPerSecond: number;
+  private weights = 0;
+  private done = 0;
+  private missed = 0;
 
-  constructor(fixed: number | undefined) {
-    this.value = fixed ?? LEAST;
-    this.isHeld = fixed !== undefined;
+  constructor(stepsPerSecond: number) {
+    this.stepsPerSecond = stepsPerSecond;
   }
 
-  /** Adjusts the pace until it is held. */
-  async adjust({ veteran, timeline }: Site): Promise<void> {
-    while (!this.isHeld) {
-      const pid = veteran.isUp ? veteran.pid : undefined;
-      const [sinceMs, busyMs] = [performance.now(), pid === undefined ? 0 : busyMsOf(pid)];
-      await sleep(INTERVAL_MS);
-      if (!veteran.isUp || veteran.pid !== pid) continue;
-      const next = nextPace(this.value, (busyMsOf(veteran.pid) - busyMs) / (performance.now() - sinceMs));
-      // Clients that wait for a fault or a restore to end only make the machine seem idle.
-      if (next < this.value || !timeline.wasDisturbed(sinceMs, ['restore'])) this.value = next;
+  /** The share of the counted steps that were done. */
+  get keptShare(): number {
+    return this.done / (this.done + this.missed);
+  }
+
+  /** Adds a client, and returns a function for its usual time between two steps. */
+  join(weight: number): () => number {
+    this.weights += weight;
+    return () => (1000 * this.weights) / (weight * this.stepsPerSecond);
+  }
+
+  /** Is told that the step which was due at `dueMs` has ended, and returns when the next one is due. */
+  next(dueMs: number, intervalMs: number, nowMs: number, isCounted: boolean): number {
+    const nextMs = Math.max(dueMs + intervalMs, nowMs - MAX_BACKLOG_MS);
+    if (isCounted) {
+      this.done++;
+      this.missed += (nextMs - dueMs - intervalMs) / intervalMs;
     }
-    timeline.note(`the pace stays at ${this.value.toFixed(2)}`);
-  }
-
-  /** Resources can be compared over time only under a steady load. */
-  hold(): void {
-    this.isHeld = true;
+    return nextMs;
   }
 }

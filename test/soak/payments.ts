@@ -6,7 +6,7 @@ import type { Application } from './application.ts';
 import { type Client, insist, unavailable } from './client.ts';
 
 const PAYERS = 3;
-const PAUSE_MS = 150;
+const WEIGHT = 7;
 
 /** The command whose reply `audit` takes. */
 export const BALANCES = ['MGET', 'paid', ...times(PAYERS, (i) => `paid:${i}`)] as const;
@@ -24,8 +24,8 @@ export class Payments {
 
   constructor(application: Application) {
     for (const [i, payments] of this.payers.entries())
-      application.repeat(PAUSE_MS, (client) => pay(client, `paid:${i}`, payments));
-    application.repeat(PAUSE_MS, (client) => this.check(client));
+      application.repeat(WEIGHT, (client) => pay(client, `paid:${i}`, payments));
+    application.repeat(WEIGHT, (client) => this.check(client));
   }
 
   async check(client: Client): Promise<void> {

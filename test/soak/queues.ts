@@ -12,17 +12,15 @@ import { type Client, insist, unavailable } from './client.ts';
 const WORKERS = 4;
 const QUEUES = 50;
 const QUEUE_MS = 45_000;
-/** From a pace of about 0.2 on, this gives the ten transactions a second that gathering needs. More than twice that is not needed. */
-const PAUSE_MS = 50;
-const MIN_PAUSE_MS = 200;
+/** This gives twice the ten transactions a second that gathering needs. */
+const PAUSE_MS = 200;
 
 export class Queues {
   /** Each queue's counter is within these bounds. */
   private readonly counts = times(QUEUES, () => ({ least: 0, most: 0 }));
 
   constructor(application: Application) {
-    const pauseMs = (): number => Math.max(PAUSE_MS, MIN_PAUSE_MS * application.pace.value);
-    for (let i = 0; i < WORKERS; i++) application.repeat(pauseMs, (client) => this.work(client, i));
+    for (let i = 0; i < WORKERS; i++) application.every(PAUSE_MS, (client) => this.work(client, i));
   }
 
   /** Requires: the application has stopped. */

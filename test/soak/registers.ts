@@ -11,7 +11,7 @@ import type { Application } from './application.ts';
 import { type Client, insist, unavailable } from './client.ts';
 
 const CLIENTS = 4;
-const PAUSE_MS = 50;
+const WEIGHT = 20;
 const KEYS = 4;
 const GENERATION_MS = 5_000;
 const KEPT_GENERATIONS = 12;
@@ -47,8 +47,8 @@ export class Registers {
   constructor(application: Application) {
     this.application = application;
     this.addGeneration();
-    for (let i = 0; i < CLIENTS; i++) application.repeat(PAUSE_MS, (client) => this.step(client));
-    application.repeat(GENERATION_MS, (client) => this.check(client, KEPT_GENERATIONS));
+    for (let i = 0; i < CLIENTS; i++) application.repeat(WEIGHT, (client) => this.step(client));
+    application.every(GENERATION_MS, (client) => this.check(client, KEPT_GENERATIONS));
   }
 
   /** Begins a generation, and judges and deletes all but the `kept` newest. */

@@ -27,7 +27,7 @@ const ALLOWANCES = {
   'CPU for a command, µs': { amount: 0, share: 0.4 },
 } as const satisfies Record<string, Allowance>;
 
-type Sample = Record<keyof typeof ALLOWANCES | 'p50, ms' | 'p99, ms' | 'pace', number>;
+type Sample = Record<keyof typeof ALLOWANCES | 'p50, ms' | 'p99, ms', number>;
 
 export class Resources {
   readonly series = new Map<string, Point[]>();
@@ -87,7 +87,6 @@ export class Resources {
     const before = this.last;
     this.last = { usedUs: cpuUs(veteran.pid), commands: site.timeline.counts.get('commands') ?? 0 };
     return {
-      pace: this.application.pace.value,
       'p50, ms': quantile(waitsMs, 0.5),
       'p99, ms': quantile(waitsMs, 0.99),
       'heap, MiB': Number(readFileSync(this.heapFile, 'latin1')) / MIB,

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { whole } from '../bench/statistics.ts';
 import { LAST_RELEASE, releasedMain } from '../released/release.ts';
 import { Prng } from '../sim/prng.ts';
 import { Application } from './application.ts';
@@ -11,23 +12,27 @@ import { soakChart } from './chart.ts';
 import { Documents } from './documents.ts';
 import { startEveryday } from './everyday.ts';
 import { Operator } from './operator.ts';
-import { Pace } from './pace.ts';
+import { Pace, redisRate } from './pace.ts';
 import { Payments } from './payments.ts';
 import { Queues } from './queues.ts';
 import { Registers } from './registers.ts';
 import { MIN_STEADY_MS, Resources } from './resources.ts';
+import { ServiceLevel } from './service-level.ts';
 import type { Site } from './site.ts';
 
 /** After a restore or a move, this is how long the first purge takes to come. */
 const SETTLING_MS = 120_000;
+
+/** Outside faults, this share of the steps must be done. */
+const KEPT_SHARE = 0.99;
 
 export interface Plan {
   readonly seed: number;
   readonly lengthMs: number;
   /** The share of the time in which the operator changes the cluster's shape. */
   readonly reshaping: number;
-  /** Without one, the soak finds the pace that the machine sustains. */
-  readonly pace: number | undefined;
+  /** The clients' steps a second, as a share of the SETs that redis-server sustains. */
+  readonly share: number;
   /** Whether the cluster is founded with the last release. */
   readonly upgrades: boolean;
 }
@@ -45,14 +50,18 @@ export class Soak {
   async run(): Promise<void> {
     const { site, plan } = this;
     const random = new Prng(plan.seed);
+    const yardstick = await redisRate();
+    const pace = new Pace(plan.share * yardstick);
+    site.timeline.note(
+      `Redis sustains ${whole(yardstick)} SETs a second; the pace is ${whole(pace.stepsPerSecond)} steps`,
+    );
     await this.found();
-    const pace = new Pace(plan.pace);
     const application = new Application(site, random.split('application'), pace);
     await application.createUsers();
     await startEveryday(application);
     const payments = new Payments(application);
     const checked = [payments, new Queues(application), new Registers(application), await Documents.start(application)];
-    pace.adjust(site).catch((error: unknown) => site.timeline.violate(error));
+    const serviceLevel = new ServiceLevel(application);
     const backups = new Backups(site, payments);
     await backups.start();
     const operator = new Operator(application, backups);
@@ -61,11 +70,9 @@ export class Soak {
     await operator.upgrade(plan.upgrades ? site.hosts : [site.veteran]);
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
 
+    const upgradedMs = performance.now();
     const [reshapedMs] = await Promise.all([
-      operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => {
-        setTimeout(() => pace.hold(), SETTLING_MS / 2);
-        return performance.now();
-      }),
+      operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => performance.now()),
       operator.doChores(random.split('chores'), plan.lengthMs),
       operator.injectFaults(random.split('faults'), plan.lengthMs),
     ]);
@@ -75,8 +82,12 @@ export class Soak {
     for (const each of checked) await each.check(application.newClient());
     await backups.restoreMoment(random.next());
     await site.healed();
+    const { good, judged } = serviceLevel.judge(upgradedMs, endMs);
+    const kept = `${(100 * pace.keptShare).toFixed(1)} % of the steps were done`;
+    site.timeline.note(`outside faults, ${kept}, and ${good} of ${judged} windows were good`);
     this.judge(resources, reshapedMs + SETTLING_MS, endMs);
     assert.ok(application.unexcused === 0, `${application.unexcused} requests have failed outside faults`);
+    assert.ok(pace.keptShare >= KEPT_SHARE, `the cluster has not kept the pace: ${kept}`);
   }
 
   report(): void {

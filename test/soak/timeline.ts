@@ -51,6 +51,11 @@ export class Timeline {
     this.note(`  end of ${name}`);
   }
 
+  /** The faults and steps that were in progress at some moment between these times. */
+  between(fromMs: number, untilMs: number): Period[] {
+    return this.periods.filter((period) => period.fromMs <= untilMs && period.untilMs >= fromMs);
+  }
+
   /** Whether a fault, or a step with one of these names, has been in progress at some moment since that time. */
   wasDisturbed(sinceMs: number, steps: readonly string[] = []): boolean {
     return this.periods.some(
