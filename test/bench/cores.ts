@@ -37,14 +37,17 @@ const STEPS: Readonly<Record<string, Step>> = {
 
 const SHAPES = '1,1i,1x4,1x4c,3,6c';
 const DEFAULT_STEPS = 'get-set,two-tagged,queues';
-const TURNS = 3;
+const TURNS = 5;
+
+/** A lease ends while the other shapes have their turns. */
+const LEAD_IN_SECONDS = 1;
 
 const HELP = `npm run bench -- cores [options]
   --shapes A,B   3 is three machines, and 3x2 the same with two shards each; a final i adds io-threads 3, and a final c
                  uses Redis Cluster clients (default ${SHAPES})
   --only A,B     among ${Object.keys(STEPS).join(', ')} (default ${DEFAULT_STEPS})
   --clients N    busy connections for each member (default 64)
-  --warm N       seconds of each pattern before it is measured (default 12)
+  --warm N       seconds of each pattern before it is measured, and half as many for one process (default 12)
   --secs N       seconds of each of its ${TURNS} turns (default 1)
   --busy N       so many further processes do nothing but use a core (default 0)
 
@@ -57,7 +60,12 @@ interface Figure {
   readonly cpuUs: number;
 }
 
-async function play(shape: RunningShape, clients: readonly Send[], step: Step, seconds: number): Promise<Figure> {
+interface Loaded {
+  readonly shape: RunningShape;
+  readonly clients: readonly Send[];
+}
+
+async function play({ shape, clients }: Loaded, step: Step, seconds: number): Promise<Figure> {
   const untilMs = performance.now() + 1_000 * seconds;
   const before = shape.usedUs();
   let steps = 0;
@@ -70,37 +78,34 @@ async function play(shape: RunningShape, clients: readonly Send[], step: Step, s
   return { limit: (1e6 * steps) / busiestUs, cpuUs: (after.all - before.all) / steps };
 }
 
-/** Returns a cell for each step, and adds the text of each error to `errors`. */
-async function measure(
-  name: string,
-  steps: readonly Step[],
-  load: { readonly clients: number; readonly warm: number; readonly secs: number },
-  errors: string[],
-): Promise<string[]> {
-  const shape = new RunningShape(name);
-  try {
-    await shape.start();
-    const clients: Send[] = [];
-    while (clients.length < load.clients * shape.members) {
-      const send = await shape.connect(clients.length);
-      clients.push(async (key, requests) => {
-        const replies = await send(key, requests);
-        for (const reply of replies) if (reply instanceof RespError) errors.push(`${name}: ${reply.message}`);
-        return replies;
-      });
-    }
-    const cells: string[] = [];
-    for (const step of steps) {
-      await play(shape, clients, step, load.warm);
-      const turns: Figure[] = [];
-      while (turns.length < TURNS) turns.push(await play(shape, clients, step, load.secs));
-      const middle = (figure: keyof Figure): string => whole(median(turns.map((turn) => turn[figure])));
-      cells.push(`${middle('limit')} / ${middle('cpuUs')}`);
-    }
-    return cells;
-  } finally {
-    await shape.stop();
+/** The clients report the text of each error. */
+async function connect(shape: RunningShape, perMember: number, report: (error: string) => void): Promise<Loaded> {
+  const clients: Send[] = [];
+  while (clients.length < perMember * shape.members) {
+    const send = await shape.connect(clients.length);
+    clients.push(async (key, requests) => {
+      const replies = await send(key, requests);
+      for (const reply of replies) if (reply instanceof RespError) report(reply.message);
+      return replies;
+    });
   }
+  return { shape, clients };
+}
+
+/** Returns a cell for each shape. The shapes take turns, because the speed of a virtual machine changes within minutes. */
+async function measure(all: readonly Loaded[], step: Step, warm: number, secs: number): Promise<string[]> {
+  for (const loaded of all) await play(loaded, step, loaded.shape.members === 1 ? warm / 2 : warm);
+  const turns = all.map((): Figure[] => []);
+  for (let turn = 0; turn < TURNS; turn++) {
+    for (const [i, loaded] of all.entries()) {
+      await play(loaded, step, LEAD_IN_SECONDS);
+      turns[i]?.push(await play(loaded, step, secs));
+    }
+  }
+  return turns.map((figures) => {
+    const middle = (name: keyof Figure): string => whole(median(figures.map((figure) => figure[name])));
+    return `${middle('limit')} / ${middle('cpuUs')}`;
+  });
 }
 
 /** The process ends with this one, which holds its standard input. */
@@ -122,18 +127,25 @@ export async function run(args: readonly string[]): Promise<void> {
   const [shapes, names] = [values.shapes.split(','), values.only.split(',')];
   for (const shape of shapes) if (!SHAPE.test(shape)) refuse(`there is no shape ${shape}`);
   const steps = names.map((name) => STEPS[name] ?? refuse(`there is no pattern ${name}`));
-  const load = { clients: Number(values.clients), warm: Number(values.warm), secs: Number(values.secs) };
   console.log(`${await machine()}\n`);
   const busy = Array.from({ length: Number(values.busy) }, startBusyProcess);
   const errors: string[] = [];
-  const lines: string[][] = [];
+  const lines = shapes.map((shape) => [shape]);
+  const running = shapes.map((name) => new RunningShape(name));
   try {
-    for (const shape of shapes) {
-      console.error(`playing on ${shape}`);
-      lines.push([shape, ...(await measure(shape, steps, load, errors))]);
+    const all: Loaded[] = [];
+    for (const [i, shape] of running.entries()) {
+      await shape.start();
+      all.push(await connect(shape, Number(values.clients), (error) => errors.push(`${shapes[i]}: ${error}`)));
+    }
+    for (const [i, step] of steps.entries()) {
+      console.error(`playing ${names[i]}`);
+      const cells = await measure(all, step, Number(values.warm), Number(values.secs));
+      for (const [row, cell] of cells.entries()) lines[row]?.push(cell);
     }
   } finally {
     for (const child of busy) child.kill();
+    for (const shape of running) await shape.stop();
   }
   console.log(markdownTable(['steps a second / CPU µs', ...names], lines));
   for (const error of new Set(errors)) console.log(`${errors.filter((each) => each === error).length} × ${error}`);
