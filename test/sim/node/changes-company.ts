@@ -128,6 +128,7 @@ export class ChangesCompany extends Company {
       shrink: 2,
       snapshot: 1,
       lostDisk: 1,
+      missingVolume: 1,
       twoLostDisks: 2,
       outage: 2 * mayLose,
       powerCut: mayLose,
