@@ -3,6 +3,7 @@
 import yargs from 'yargs';
 import { defaultText, type OptionGroup, optionGroups } from '../config/option-groups.ts';
 import { options } from '../config/option-table.ts';
+import { RELEASED_NAMES } from '../config/redis-options.ts';
 import { subcommands } from './subcommands.ts';
 
 const NARROWEST_COLUMNS = 80;
@@ -41,6 +42,9 @@ function directivesText(groups: readonly OptionGroup[], columns: number | undefi
         default: initial,
         defaultDescription: initial || 'empty',
       });
+      // A script may search for the name that an earlier release had.
+      const released = columns === undefined ? RELEASED_NAMES[name] : undefined;
+      if (released !== undefined) parser.option(released, { group: `${title}:`, describe: `another name for ${name}` });
     }
   }
   return parser.getHelp();

@@ -29,5 +29,6 @@ test('a topic lists its own directives, and a pipe gets those of all topics', as
   }
   const all = optionGroups.flatMap(({ names }) => names);
   assert.deepEqual(flagsIn(await helpText('directives', 80)), all);
-  assert.deepEqual(flagsIn(await helpText(undefined, undefined)), all);
+  const withReleased = all.flatMap((name) => (name === 'cluster-leases' ? [name, 'cluster-journals'] : [name]));
+  assert.deepEqual(flagsIn(await helpText(undefined, undefined)), withReleased);
 });
