@@ -16,12 +16,20 @@ import { RawClient, type Word } from '../support/raw-client.ts';
 import { RespError, RespMap, RespSet, RespSimple, type RespValue } from '../support/resp-decoder.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
-const page = ['commands', 'internal-commands'].map((name) => readFileSync(`${root}docs/${name}.md`, 'utf8')).join('\n');
+const pages = ['commands', 'internal-commands'].map((name) => readFileSync(`${root}docs/${name}.md`, 'utf8'));
+const page = pages.join('\n');
 
 /** The text of each section, by its heading. */
 const sections = new Map(
-  page.split(/^#{2,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section] as const),
+  page.split(/^#{1,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section] as const),
 );
+
+/** A section without ACL categories has those of its command, or those at the top of its page. */
+function categoriesOf(heading: string): string[] {
+  const [top] = pages.find((each) => each.includes(`## ${heading}\n`))?.split('\n## ') ?? [];
+  const texts = [sections.get(heading), sections.get(heading.replace(/ .*/, '')), top];
+  return /\*\*ACL categories:\*\*(.*)/.exec(texts.join('\n'))?.[1]?.match(/@\w+/g) ?? [];
+}
 
 function blocksIn(text: string, language: string): string[] {
   return [...text.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'gms'))].map((match) => match[1] ?? '');
@@ -129,7 +137,7 @@ test('every KV.* command and subcommand has a complete section, with its ACL cat
       assert.ok(section.includes(part), `${heading} lacks ${part}`);
     }
     const info = itemsOf(itemsOf(await client.call('COMMAND', 'INFO', name))[0]);
-    const categories = /\*\*ACL categories:\*\*(.*)/.exec(section)?.[1]?.match(/@\w+/g) ?? [];
+    const categories = categoriesOf(heading);
     assert.deepEqual([...categories].sort(), itemsOf(info[6]).map(textOf).sort(), heading);
   }
 });
