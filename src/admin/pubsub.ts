@@ -35,7 +35,7 @@ function subscribeTo(kind: TopicKind, word: string): ServerCommand['run'] {
     }
     client.noteFeeds();
     const reply = new Replies(replies);
-    return server.pubsub.followers?.announce()?.then(() => reply) ?? reply;
+    return server.pubsub.publishers?.announce()?.then(() => reply) ?? reply;
   };
 }
 
@@ -52,9 +52,9 @@ function unsubscribeFrom(kind: TopicKind, word: string): ServerCommand['run'] {
     client.noteFeeds();
     // Even without arguments and subscriptions there is one reply.
     if (replies.length === 0) return new PushReply([word, null, client.subscriptions?.countWith(kind) ?? 0]);
-    const { followers } = server.pubsub;
+    const { publishers } = server.pubsub;
     const reply = new Replies(replies);
-    return followers?.isCounted === true ? (followers.announce()?.then(() => reply) ?? reply) : reply;
+    return publishers?.isCounted === true ? (publishers.announce()?.then(() => reply) ?? reply) : reply;
   };
 }
 

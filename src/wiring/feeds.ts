@@ -9,7 +9,7 @@ import type { RowType } from '../keyspace/rows/head.ts';
 import { keyOfHead } from '../keyspace/rows/row-key.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import { FOLLOW, ROWS_WRITTEN, InvalidationFeed } from '../repl/feeds/invalidation-feed.ts';
-import { InvalidationFollower } from '../repl/feeds/invalidation-follower.ts';
+import { InvalidationSubscriber } from '../repl/feeds/invalidation-subscriber.ts';
 import { WANT_ROWS, ROW_CHANGED, CHECK_ROWS, RowInterest } from '../repl/feeds/row-interest.ts';
 import { SHARED_CHANGES } from '../dispatch/pubsub/tracking-feed.ts';
 import { hook } from '../util/hooks.ts';
@@ -40,9 +40,9 @@ export const feedsModule = defineClusterModule({
       nowMs,
       peers,
       newFeed: () => identity.hlc.next(),
-      tellSelf: (row, version) => follower.onOwn(row, version),
+      tellSelf: (row, version) => subscriber.onOwn(row, version),
     });
-    const follower = new InvalidationFollower({
+    const subscriber = new InvalidationSubscriber({
       jobs: env.jobs,
       timers,
       nowMs,
@@ -57,12 +57,12 @@ export const feedsModule = defineClusterModule({
       get isShared() {
         return keeper.isShared;
       },
-      start: () => follower.start(),
-      stop: () => follower.stop(),
+      start: () => subscriber.start(),
+      stop: () => subscriber.stop(),
     });
     // Once other nodes can write rows, tracking clients need subscriptions there.
     keeper.onTopology(() => {
-      if (keeper.isShared && server.tracking.isActive) void follower.start();
+      if (keeper.isShared && server.tracking.isActive) void subscriber.start();
     });
     peers.hear(WANT_ROWS, (wanted, from) => interest.onWant(from, wanted));
     peers.hear(ROW_CHANGED, ({ row, type }) => heard(row, type));
@@ -71,7 +71,7 @@ export const feedsModule = defineClusterModule({
       return interest.onCheck(from === peers.self ? undefined : from, sent, undecided);
     });
     peers.serve(FOLLOW, (durationMs, { from }) => feed.onFollow(from, durationMs));
-    peers.hear(ROWS_WRITTEN, (written, from) => follower.onWritten(from, written));
-    return { interest, feed, stop: () => follower.stop() };
+    peers.hear(ROWS_WRITTEN, (written, from) => subscriber.onWritten(from, written));
+    return { interest, feed, stop: () => subscriber.stop() };
   },
 });

@@ -7,14 +7,14 @@ import type { NodeName } from '../cluster/swim-message.ts';
 import type { Topology } from '../cluster/topology.ts';
 import { monotonicMs } from '../env/env.ts';
 import { defineClusterModule } from '../kernel/module.ts';
-import { PUBLISH, PUBSUB_ROUTES, PUBSUB_FOLLOWERS } from '../dispatch/pubsub/pubsub-feed.ts';
-import { PubSubFollowers } from '../dispatch/pubsub/pubsub-followers.ts';
+import { PUBLISH, PUBSUB_ROUTES, PUBSUB_PUBLISHERS } from '../dispatch/pubsub/pubsub-feed.ts';
+import { PubSubPublishers } from '../dispatch/pubsub/pubsub-publishers.ts';
 import { INTEREST_FOLLOW, INTEREST } from '../dispatch/pubsub/pubsub-interest.ts';
 import { PubSubRoutes } from '../dispatch/pubsub/pubsub-routes.ts';
 import { SURVEY_NAMES, SURVEY_COUNTS, serveSurveys } from '../dispatch/pubsub/pubsub-survey.ts';
 import type { Job } from '../util/jobs.ts';
 
-/** A follower that is silent for this long has noticed its own pause, or the silence of a neighbour. */
+/** A publisher that is silent for this long has noticed its own pause, or the silence of a neighbour. */
 const INTEREST_TIMEOUT_MS = 2 * DELAYED_MS;
 
 export const pubsubModule = defineClusterModule({
@@ -37,7 +37,7 @@ export const pubsubModule = defineClusterModule({
       nowMs: () => monotonicMs(env.clock),
       newSerial: () => Math.floor(env.random.next() * 2 ** 32),
     });
-    const followers = new PubSubFollowers({
+    const publishers = new PubSubPublishers({
       timers: env.timers,
       topics,
       isHealthy: (member) => bus.isHealthy(member),
@@ -46,9 +46,9 @@ export const pubsubModule = defineClusterModule({
       ask: (member, changes) => peers.ask(member, INTEREST, changes, patiently()),
     });
     hooks.provide(PUBSUB_ROUTES, routes);
-    hooks.provide(PUBSUB_FOLLOWERS, followers);
-    topics.onChange.listen((kind, name, isAdded) => followers.changed(kind, name, isAdded));
-    topics.onCount.listen((kind, name, subscribers) => followers.counted(kind, name, subscribers));
+    hooks.provide(PUBSUB_PUBLISHERS, publishers);
+    topics.onChange.listen((kind, name, isAdded) => publishers.changed(kind, name, isAdded));
+    topics.onCount.listen((kind, name, subscribers) => publishers.counted(kind, name, subscribers));
     bus.onHealth((name) => {
       routes.forget(name);
       routes.keepCounting();
@@ -68,17 +68,17 @@ export const pubsubModule = defineClusterModule({
       for (const member of before) {
         if (staying.has(member)) continue;
         routes.forget(member);
-        followers.forget(member);
+        publishers.forget(member);
       }
       routes.keepCounting();
     });
     peers.serve(INTEREST_FOLLOW, ({ serial, wantsCounts = false }, { from }) => {
-      followers.add(from, serial, wantsCounts);
+      publishers.add(from, serial, wantsCounts);
       return null;
     });
     peers.serve(INTEREST, (changes, { from }) => routes.take(from, changes));
     peers.hear(PUBLISH, (payload) => pubsub.arrived(payload));
     serveSurveys(peers, topics);
-    return { stop: () => followers.close() };
+    return { stop: () => publishers.close() };
   },
 });

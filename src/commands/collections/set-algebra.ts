@@ -5,7 +5,7 @@
  * smaller, its members are looked up in the larger ones instead. Sets that are combined often are cached (set-bags.ts).
  */
 
-import { minOf } from '../../util/arrays.ts';
+import { VISITS } from './algebra-visits.ts';
 import { EMPTY } from '../../util/bytes.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { type Elements, ELEMENT, eachStep } from '../../keyspace/cells/elements.ts';
@@ -48,9 +48,9 @@ const LOOKED_INTO = 4;
 /** The keys of SINTERCARD. */
 const NUMBERED = numberedKeys(1);
 
-const INTERSECTION: Algebra = { steps: intersect, work: (counts) => minOf(counts) };
-const UNION: Algebra = { steps: unite, work: (counts) => counts.reduce((sum, count) => sum + count, 0) };
-const DIFFERENCE: Algebra = { steps: subtract, work: ([first = 0]) => first };
+const INTERSECTION: Algebra = { steps: intersect, work: VISITS.inter };
+const UNION: Algebra = { steps: unite, work: VISITS.union };
+const DIFFERENCE: Algebra = { steps: subtract, work: VISITS.diff };
 
 export const algebraSetCommands: readonly Command[] = [
   ...both(

@@ -5,7 +5,7 @@
  * The smallest set comes first, as in Redis: the order in which scores are added affects their last digits.
  */
 
-import { minOf } from '../../util/arrays.ts';
+import { VISITS } from '../collections/algebra-visits.ts';
 import { compareBytes, latin1 } from '../../util/bytes.ts';
 import { ELEMENT, type Elements } from '../../keyspace/cells/elements.ts';
 import type { ElementSteps } from '../../keyspace/cells/element-steps.ts';
@@ -214,13 +214,7 @@ function isLong(view: View, args: Args, operation: Operation): boolean {
     const isOne = row.live && (row.type === rowType.SORTED_SET || row.type === rowType.SET);
     return isOne ? view.elements(row).count : 0;
   });
-  return visitsOf(counts, operation) > SLICED_FROM;
-}
-
-function visitsOf(counts: readonly number[], operation: Operation): number {
-  if (operation === 'inter') return minOf(counts);
-  if (operation === 'diff') return counts[0] ?? 0;
-  return counts.reduce((sum, count) => sum + count, 0);
+  return VISITS[operation](counts) > SLICED_FROM;
 }
 
 function store(view: View, args: Args, operation: Operation): Reply {
@@ -228,7 +222,7 @@ function store(view: View, args: Args, operation: Operation): Reply {
   const request = requestOf(view, args, { ...words, inOneTick: true });
   const target = rowAt(view, args, 1);
   const counts = request.sources.map(({ count }) => count);
-  const visits = visitsOf(counts, operation);
+  const visits = VISITS[operation](counts);
   const becoming = { type: rowType.SORTED_SET, expiresAtMs: 0, isLong: visits > SLICED_FROM, visits };
   const stored = inTicks(view, target, becoming, function* (cells) {
     const lasting = requestOf(view, args, { ...words, inOneTick: false });

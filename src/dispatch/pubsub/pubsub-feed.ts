@@ -18,7 +18,7 @@ import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts'
 import { MAX_CARRIED_BYTES } from '../../cluster/frame.ts';
 import type { Client } from '../client.ts';
 import { CommandError } from '../../commands/errors.ts';
-import type { PubSubFollowers } from './pubsub-followers.ts';
+import type { PubSubPublishers } from './pubsub-publishers.ts';
 import type { PubSubRoutes } from './pubsub-routes.ts';
 import { PushReply, type Reply } from '../../commands/reply.ts';
 import { type TopicKind, topicKind, Topics } from './pubsub-topics.ts';
@@ -48,7 +48,7 @@ export const PUBLISH = notice({
 });
 
 /** The nodes that follow this node's subscriptions. */
-export const PUBSUB_FOLLOWERS = hook<PubSubFollowers>('pubsub followers', 'cluster');
+export const PUBSUB_PUBLISHERS = hook<PubSubPublishers>('pubsub publishers', 'cluster');
 
 /** Sends messages to the nodes that have a subscriber. */
 export const PUBSUB_ROUTES = hook<PubSubRoutes>('pubsub routes', 'cluster');
@@ -58,20 +58,20 @@ export class PubSubFeed {
   /** The subscriptions of guests (sentinel-port.ts) are kept apart, so that no application's message can reach them. */
   private readonly guestTopics = new Topics<Client>();
   private readonly routesHook: Hooked<PubSubRoutes>;
-  private readonly followersHook: Hooked<PubSubFollowers>;
+  private readonly publishersHook: Hooked<PubSubPublishers>;
   private readonly writer = new ByteWriter();
 
   constructor(hooks: Hooks) {
     this.routesHook = hooks.use(PUBSUB_ROUTES);
-    this.followersHook = hooks.use(PUBSUB_FOLLOWERS);
+    this.publishersHook = hooks.use(PUBSUB_PUBLISHERS);
   }
 
   get routes(): PubSubRoutes | undefined {
     return this.routesHook.provider;
   }
 
-  get followers(): PubSubFollowers | undefined {
-    return this.followersHook.provider;
+  get publishers(): PubSubPublishers | undefined {
+    return this.publishersHook.provider;
   }
 
   /** PUBLISH and SPUBLISH: the number of subscribers at this node that got the message. Throws `CommandError`. */
@@ -159,7 +159,7 @@ export class PubSubFeed {
   private push(subscribers: ReadonlySet<Client>, message: Reply, skipsShardPort: boolean): void {
     for (const { connection } of subscribers) {
       if (skipsShardPort && connection.portKind.isShard) continue;
-      if (this.followers === undefined) connection.push(message);
+      if (this.publishers === undefined) connection.push(message);
       else connection.pushBehind(message);
     }
   }

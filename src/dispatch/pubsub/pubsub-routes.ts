@@ -2,7 +2,7 @@
  * The publisher's side of pub/sub in a cluster: it sends a message only to the nodes that have a subscriber for it.
  * With its first message, this node starts to *follow* the other members. Each sends its interest
  * (pubsub-interest.ts), and from then on reports a new subscription before it confirms it to the client
- * (pubsub-followers.ts). A node that counts the subscribers of all members follows them always.
+ * (pubsub-publishers.ts). A node that counts the subscribers of all members follows them always.
  *
  * Invariants:
  * - A message is withheld from a member only if this node's copy of that member's interest excludes it. So a member of

@@ -8,7 +8,7 @@
  * ```
  *
  * In a cluster of several nodes the replicas of the rows report changes, some milliseconds later
- * (repl/feeds/invalidation-follower.ts). A client's own changes are then reported like those of others, NOLOOP or not, and if
+ * (repl/feeds/invalidation-subscriber.ts). A client's own changes are then reported like those of others, NOLOOP or not, and if
  * changes may have been missed it is told to forget everything.
  *
  * Invariants:

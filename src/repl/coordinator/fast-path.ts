@@ -156,8 +156,8 @@ export class FastPath implements BatchListener {
    */
   whenRowIsFree(row: RowName, next: () => void): boolean {
     const proposal = this.inProgress.get(row);
-    if (proposal?.direct === undefined || proposal.follower !== undefined) return false;
-    proposal.follower = next;
+    if (proposal?.direct === undefined || proposal.successor !== undefined) return false;
+    proposal.successor = next;
     return true;
   }
 
@@ -426,7 +426,7 @@ export class FastPath implements BatchListener {
     for (const member of tally.members) if ((tally.bitOf(member) & proposal.unable) !== 0) giveUp(member, slot);
     if (isVoid) {
       proposal.direct?.collided();
-      proposal.follower?.();
+      proposal.successor?.();
     } else this.options.tellCore(proposal.attempt, view.self, UNSENT);
   }
 
@@ -454,7 +454,7 @@ export class FastPath implements BatchListener {
     for (const member of route.absent) this.options.missed.repair(member, proposal);
     proposal.change.done({ kind: 'done', reply: undefined, version: ballot });
     this.options.interest?.noteChosen(row, proposal.change, proposal.value);
-    proposal.follower?.();
+    proposal.successor?.();
   }
 
   private remove(proposal: Proposal): void {
@@ -496,7 +496,7 @@ export class FastPath implements BatchListener {
     for (const member of proposal.route.absent) this.options.missed.undecided(member, proposal, nowMs);
     // If another write is waiting for this row, start it at the end of the tick rather than now. The caller may be
     // about to submit a write of the same row to `RegisterCore`.
-    if (proposal.follower !== undefined) this.options.timers.atTickEnd(proposal.follower);
+    if (proposal.successor !== undefined) this.options.timers.atTickEnd(proposal.successor);
   }
 
   /** Hands overdue writes over to `RegisterCore`. */

@@ -72,7 +72,7 @@ export class Proposal
    */
   attempt = NO_ATTEMPT;
   /** If another write of the row is waiting for this write to leave the fast path, the callback that starts it. */
-  follower: (() => void) | undefined = undefined;
+  successor: (() => void) | undefined = undefined;
   chain = 0;
   behind: Proposal | undefined = undefined;
 

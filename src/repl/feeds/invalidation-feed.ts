@@ -1,16 +1,16 @@
 /**
  * Reports the rows that this replica writes to the nodes that subscribe, which need them for client-side caching
- * (CLIENT TRACKING). The receiving end is invalidation-follower.ts.
+ * (CLIENT TRACKING). The receiving end is invalidation-subscriber.ts.
  *
  * ```
  * FOLLOW        request   u32 duration of the subscription in ms; answer: u64 feed | u64 notices sent so far
  * ROWS_WRITTEN  notice    u64 feed | u64 number | u8 1: any row may have changed, 0: only those listed
  *                         | rows, each u64 stamp | u32 actor | u32 length | name
  * ```
- * Integers are big-endian, and a malformed message is a `DamagedError`. A feed is one follower's subscription, and its
+ * Integers are big-endian, and a malformed message is a `DamagedError`. A feed is one subscriber's subscription, and its
  * id is never reused. Its notices are numbered from 0 and sent at the end of a tick.
  *
- * Invariant: until its subscription expires, a follower is sent every written row, in order.
+ * Invariant: until its subscription expires, a subscriber is sent every written row, in order.
  */
 
 import { type Bytes, latin1 } from '../../util/bytes.ts';
@@ -40,7 +40,7 @@ export interface Subscription {
 export interface WrittenRows {
   readonly feed: number;
   readonly number: number;
-  /** The flag and the rows, which are encoded once for all followers. */
+  /** The flag and the rows, which are encoded once for all subscribers. */
   readonly written: Uint8Array;
 }
 
@@ -74,7 +74,7 @@ export interface InvalidationFeedDeps {
   tellSelf(row: RowName | undefined, version: Version): void;
 }
 
-interface Follower {
+interface Subscriber {
   readonly feed: number;
   sent: number;
   untilMs: number;
@@ -84,7 +84,7 @@ export class InvalidationFeed implements RowListener {
   /** Whether any node, including this one, subscribes to this replica's writes. */
   isListening = false;
   private readonly deps: InvalidationFeedDeps;
-  private readonly followers = new Map<string, Follower>();
+  private readonly subscribers = new Map<string, Subscriber>();
   private followsSelf = false;
   private readonly rows = new ByteWriter();
   private isIncomplete = false;
@@ -94,24 +94,24 @@ export class InvalidationFeed implements RowListener {
     this.deps = deps;
   }
 
-  /** Starts or stops reporting this replica's writes to this node's own `InvalidationFollower`. */
+  /** Starts or stops reporting this replica's writes to this node's own `InvalidationSubscriber`. */
   followSelf(follows: boolean): void {
     this.followsSelf = follows;
-    this.isListening = follows || this.followers.size > 0;
+    this.isListening = follows || this.subscribers.size > 0;
   }
 
   /** Starts or renews another node's subscription to this replica's writes (the request FOLLOW). */
   onFollow(from: string, durationMs: number): Subscription {
     const untilMs = this.deps.nowMs() + durationMs;
-    let follower = this.followers.get(from);
-    if (follower === undefined) {
-      follower = { feed: this.deps.newFeed(), sent: 0, untilMs };
-      this.followers.set(from, follower);
+    let subscriber = this.subscribers.get(from);
+    if (subscriber === undefined) {
+      subscriber = { feed: this.deps.newFeed(), sent: 0, untilMs };
+      this.subscribers.set(from, subscriber);
       this.isListening = true;
     }
-    assert(this.isListening, 'a feed with a follower sees every write');
-    follower.untilMs = untilMs;
-    return { feed: follower.feed, sent: follower.sent };
+    assert(this.isListening, 'a feed with a subscriber sees every write');
+    subscriber.untilMs = untilMs;
+    return { feed: subscriber.feed, sent: subscriber.sent };
   }
 
   /** Reports a written row to the subscribed nodes, unless the write has changed nothing that readers can see. */
@@ -120,7 +120,7 @@ export class InvalidationFeed implements RowListener {
     if (isFlush ? !isMarkRow(latin1(bytes, start, end)) : looksAsBefore(before, after)) return;
     const { stamp, actor } = after;
     if (this.followsSelf) this.deps.tellSelf(isFlush ? undefined : latin1(bytes, start, end), { stamp, actor });
-    if (this.followers.size === 0) return;
+    if (this.subscribers.size === 0) return;
     if (isFlush) this.isIncomplete = true;
     else if (!this.isIncomplete) {
       this.rows.u64(stamp).u32(actor).block(bytes.subarray(start, end));
@@ -132,7 +132,7 @@ export class InvalidationFeed implements RowListener {
   }
 
   private tell(): void {
-    const { deps, followers, rows } = this;
+    const { deps, subscribers, rows } = this;
     this.isPlanned = false;
     assert(this.isIncomplete || rows.length > 0, 'a notice lists the written rows, or says that it does not');
     assert(this.isIncomplete || rows.length <= MAX_NOTICE_BYTES, 'a notice stays within its size limit');
@@ -141,16 +141,16 @@ export class InvalidationFeed implements RowListener {
     rows.clear();
     this.isIncomplete = false;
     const nowMs = deps.nowMs();
-    for (const [name, follower] of followers) {
-      if (follower.untilMs < nowMs) followers.delete(name);
+    for (const [name, subscriber] of subscribers) {
+      if (subscriber.untilMs < nowMs) subscribers.delete(name);
       else
         deps.peers.tell(name, ROWS_WRITTEN, {
-          feed: follower.feed,
-          number: follower.sent++,
+          feed: subscriber.feed,
+          number: subscriber.sent++,
           written: written.written(),
         });
     }
-    this.isListening = this.followsSelf || followers.size > 0;
+    this.isListening = this.followsSelf || subscribers.size > 0;
   }
 }
 

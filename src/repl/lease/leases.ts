@@ -24,7 +24,7 @@ import { LEASE_LIMITS } from './lease-limits.ts';
 import { kind, LEASE_NEWS, type LeaseMessage } from './lease-message.ts';
 import type { RoundGate } from '../replica/round-gate.ts';
 import { tallyOf } from '../register/quorum.ts';
-import { LeaseFollower } from './lease-follower.ts';
+import { ForeignLeases } from './foreign-leases.ts';
 import { LeaseStarter } from './lease-starter.ts';
 import { PastJournals } from './past-journals.ts';
 import { Lease, type LeaseTable, type LeaseTerms } from './lease.ts';
@@ -47,7 +47,7 @@ export class Leases implements RowLeases, WorkLeases {
   readonly starter: LeaseStarter;
   private readonly deps: LeaseDeps;
   private readonly table: LeaseTable;
-  private readonly follower: LeaseFollower;
+  private readonly foreign: ForeignLeases;
   private readonly spans: WideSpans;
   /** This node's leases in any state but `closed`, by home slot. */
   private readonly leases = new Map<number, Lease>();
@@ -87,10 +87,10 @@ export class Leases implements RowLeases, WorkLeases {
       },
       backOff: ({ span }) => this.demand.backOff(span, LEASE_LIMITS.maxBackoffMs, this.nowMs()),
       ended: (lease) => this.remove(lease),
-      revoke: (home, id) => this.follower.revoke(home, id),
+      revoke: (home, id) => this.foreign.revoke(home, id),
       handOn: (work) => this.submit(work),
     };
-    this.follower = new LeaseFollower(deps, this.demand, (home) => this.leases.has(home));
+    this.foreign = new ForeignLeases(deps, this.demand, (home) => this.leases.has(home));
     this.starter = new LeaseStarter(deps, this.demand, {
       isFinishing: () => this.isFinishing,
       keeps: (slot) => this.keeps(slot),
@@ -100,16 +100,16 @@ export class Leases implements RowLeases, WorkLeases {
     deps.hooks.provide(JOURNAL_WATCHER, {
       onCloseWanted: (home, id) => this.requestClose(home, id),
       onEntryAwaited: (home, id) => {
-        if (!this.leases.has(home)) this.follower.entryAwaited(home, id);
+        if (!this.leases.has(home)) this.foreign.entryAwaited(home, id);
       },
       onEntryOverdue: (home, id, waitedMs) => this.onEntryOverdue(home, id, waitedMs),
-      onOpeningMissed: (home, id) => this.isFinishing || this.follower.requestRenewal(home, id),
+      onOpeningMissed: (home, id) => this.isFinishing || this.foreign.requestRenewal(home, id),
       onUpdated: (home) => this.onJournalUpdated(home),
       // When a wide lease ends, schedule anti-entropy repair of its slots with every other replica. Only the
       // leaseholder knows which entries a replica has missed, and it may be gone.
       onWideClosed: (home, id, slots) => {
         // The transactions that a failed holder has counted go on, so the next one starts a lease here.
-        const holder = this.follower.promptHolderOf(id);
+        const holder = this.foreign.promptHolderOf(id);
         const span = wideSpan(home, slots);
         this.demand.noteHeld(span, this.nowMs());
         if (holder === undefined && id.actor !== coordinator.actor) this.demand.noteEnded(span, this.nowMs());
@@ -127,7 +127,7 @@ export class Leases implements RowLeases, WorkLeases {
     this.life.own(
       env.jobs.every({ name: 'lease-review', intervalMs: LEASE_LIMITS.reviewMs }, () => {
         this.heard.sweep();
-        this.follower.review();
+        this.foreign.review();
         for (const lease of this.leases.values()) lease.review();
       }),
     );
@@ -157,7 +157,7 @@ export class Leases implements RowLeases, WorkLeases {
     for (const { home, id } of journals.opened) {
       const tally = tallyOf(view.replicas(home));
       const staying = tally.members.filter((member) => member !== view.self && isPrompt(view, member));
-      const goesOn = tally.isQuorum(tally.maskOf(staying)) && this.follower.promptHolderOf(id) !== undefined;
+      const goesOn = tally.isQuorum(tally.maskOf(staying)) && this.foreign.promptHolderOf(id) !== undefined;
       // An earlier release would not find a wide journal beyond the first slots.
       if (goesOn && (home < FIRST_HOMES || !journals.isWide(home))) journals.leave(home);
       else this.requestClose(home, id);
@@ -176,7 +176,7 @@ export class Leases implements RowLeases, WorkLeases {
     this.isFinishing = true;
     this.life.end();
     this.unsubscribe();
-    this.follower.close();
+    this.foreign.close();
     this.deps.late.close();
   }
 
@@ -429,7 +429,7 @@ export class Leases implements RowLeases, WorkLeases {
     const wanted = this.wanted.get(span.home);
     this.wanted.delete(span.home);
     if (wanted !== undefined && this.deps.replica.journals.has(span.home, wanted))
-      this.follower.requestClose(span.home, wanted);
+      this.foreign.requestClose(span.home, wanted);
     if (lease.goesOn) this.continueLease(lease);
     if (core.id !== undefined) this.handBacks.add(span, LEASE_LIMITS.handBackMs + this.deps.view.remoteRttMs());
   }
@@ -484,7 +484,7 @@ export class Leases implements RowLeases, WorkLeases {
     // A move that ends a journal says nothing against the next one.
     if (lease?.goesOn !== true)
       this.demand.noteRevoked(lease?.span ?? spanOfSlot(home), id, stampMs(this.deps.env.clock), this.nowMs());
-    if (lease === undefined) this.follower.requestClose(home, id);
+    if (lease === undefined) this.foreign.requestClose(home, id);
     else this.giveUp(lease, id);
   }
 
@@ -494,7 +494,7 @@ export class Leases implements RowLeases, WorkLeases {
     const core = this.leases.get(home)?.core;
     const isOwnRoundSlow = core?.state === 'open' && !core.mayStartRound;
     // If this node is the one that lags, the other replicas answer the read.
-    const isLagging = view.isLate(view.self) && this.follower.promptHolderOf(id) !== undefined;
+    const isLagging = view.isLate(view.self) && this.foreign.promptHolderOf(id) !== undefined;
     if (!isOwnRoundSlow && !isLagging && waitedMs >= limitMs(this.deps, home, 'entryWaitMs'))
       this.requestClose(home, id);
   }
@@ -509,7 +509,7 @@ export class Leases implements RowLeases, WorkLeases {
     const { env, replica } = this.deps;
     const { journals } = replica;
     const lease = this.leases.get(home);
-    this.follower.updated(home);
+    this.foreign.updated(home);
     const entry = journals.pendingAt(home);
     // A revocation is a journal of its own, whose id is the new version of its only entry.
     if (entry !== undefined && entry.was.length > 0)
@@ -559,13 +559,13 @@ export class Leases implements RowLeases, WorkLeases {
         lease?.step({ kind: 'release' });
         break;
       case kind.WANTED:
-        if (lease === undefined) this.follower.closeWanted(slot, version);
+        if (lease === undefined) this.foreign.closeWanted(slot, version);
         // A replica that was away may still have an earlier journal open, which this lease's next state replaces.
         else if (compareVersions(version, lease.core.id ?? version) >= 0) this.giveUp(lease, version);
         break;
       case kind.RENEW:
         if (lease?.core.id !== undefined && equalVersions(version, lease.core.id)) lease.step({ kind: 'renew' });
-        else if (lease === undefined) this.follower.closeWanted(slot, version);
+        else if (lease === undefined) this.foreign.closeWanted(slot, version);
         break;
     }
   }

@@ -89,7 +89,7 @@ export class ClaimedBatch implements BatchTask {
   readonly rows: BatchRow[] = [];
   private readonly byName = new Map<RowName, BatchRow>();
   /** The lines that wait for this batch, because they need its rows. */
-  readonly followers: Line[] = [];
+  readonly waiting: Line[] = [];
   commands = 0;
   urgency: BatchTask['urgency'] = undefined;
   private readonly deps: ClaimedBatchDeps;

@@ -254,7 +254,7 @@ export class LineScheduler implements Lines, PlanView {
         (line.isCautious && kind !== 'writes' ? this.holderOf(this.sharing, line, count) : undefined));
     if (running !== undefined) {
       line.hasYielded = true;
-      running.followers.push(line);
+      running.waiting.push(line);
       return true;
     }
     // A direct batch could pass a busy coordinator by, which would then have to fetch the whole value.
@@ -316,7 +316,7 @@ export class LineScheduler implements Lines, PlanView {
     if (batch.style === 'share') for (const { row } of batch.rows) if (sharing.get(row) === batch) sharing.delete(row);
     for (const { row, ballot } of batch.rows)
       if (ballot !== undefined && writing.get(row) === batch) writing.delete(row);
-    for (const line of batch.followers) this.schedule(line);
+    for (const line of batch.waiting) this.schedule(line);
   }
 
   private replicasOf(row: RowName): ChosenReplicas | null {

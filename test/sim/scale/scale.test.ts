@@ -1,7 +1,7 @@
 /** A short part of `npm run suite -- sim:scale`, and scenarios in a cluster whose members are not all neighbours. */
 
 import assert from 'node:assert/strict';
-import { MAX_PATTERNS } from '../../../src/dispatch/pubsub/pubsub-followers.ts';
+import { MAX_PATTERNS } from '../../../src/dispatch/pubsub/pubsub-publishers.ts';
 import { must } from '../../../src/util/assert.ts';
 import { deletedRows, repairOf } from '../node/inside-repair.ts';
 import { scenario } from '../node/scenario.ts';

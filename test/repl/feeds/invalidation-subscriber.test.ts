@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Head, rowType } from '../../../src/keyspace/rows/head.ts';
 import { InvalidationFeed, FOLLOW, ROWS_WRITTEN } from '../../../src/repl/feeds/invalidation-feed.ts';
-import { InvalidationFollower } from '../../../src/repl/feeds/invalidation-follower.ts';
+import { InvalidationSubscriber } from '../../../src/repl/feeds/invalidation-subscriber.ts';
 import { EventLoop } from '../../sim/event-loop.ts';
 import { scriptedPeers } from '../../support/scripted-peers.ts';
 import { testEnv } from '../../support/test-jobs.ts';
@@ -19,13 +19,13 @@ class Pair {
   private feeds = 1;
   readonly peer: InvalidationFeed;
   readonly self: InvalidationFeed;
-  readonly follower: InvalidationFollower;
+  readonly subscriber: InvalidationSubscriber;
 
   constructor() {
     const life = this.loop.life();
     const nowMs = (): number => this.loop.nowUs / 1000;
     const world = { timers: life, nowMs, newFeed: () => this.feeds++ };
-    this.follower = new InvalidationFollower({
+    this.subscriber = new InvalidationSubscriber({
       jobs: testEnv({ timers: life }).jobs,
       timers: life,
       nowMs,
@@ -46,7 +46,7 @@ class Pair {
       peers: scriptedPeers(
         () => assert.fail('a feed asks nothing'),
         (_name, _method, payload) => {
-          if (!this.isCut) life.after(1, () => this.follower.onWritten('peer', ROWS_WRITTEN.request.decode(payload)));
+          if (!this.isCut) life.after(1, () => this.subscriber.onWritten('peer', ROWS_WRITTEN.request.decode(payload)));
         },
       ),
       tellSelf: () => assert.fail('the peer does not follow'),
@@ -54,7 +54,7 @@ class Pair {
     this.self = new InvalidationFeed({
       ...world,
       peers: { tell: () => assert.fail('nobody follows this node') },
-      tellSelf: (row, version) => this.follower.onOwn(row, version),
+      tellSelf: (row, version) => this.subscriber.onOwn(row, version),
     });
   }
 
@@ -76,7 +76,7 @@ class Pair {
 
 async function following(): Promise<Pair> {
   const pair = new Pair();
-  await pair.loop.settle(pair.follower.start());
+  await pair.loop.settle(pair.subscriber.start());
   pair.told.length = 0;
   return pair;
 }
@@ -116,7 +116,7 @@ void test('a member that is silent is in doubt, and when it speaks again', async
 
 void test('who does not follow any more is told nothing, and soon nobody tells', async () => {
   const pair = await following();
-  pair.follower.stop();
+  pair.subscriber.stop();
   assert.equal(pair.self.isListening, false);
   pair.write(pair.peer, 5);
   assert.deepEqual(await pair.after(11_000), []);

@@ -3,9 +3,9 @@
  * nodes that *follow* it because they publish (pubsub-routes.ts).
  *
  * Invariants:
- * - A subscription is confirmed only after every follower has taken it, or has failed to within the timeout of `ask`.
+ * - A subscription is confirmed only after every publisher has taken it, or has failed to within the timeout of `ask`.
  *   So a message that a reachable node publishes after the confirmation is delivered.
- * - A follower that may have missed a change gets no further ones. It is told to drop its copy, until it confirms that.
+ * - A publisher that may have missed a change gets no further ones. It is told to drop its copy, until it confirms that.
  */
 
 import { retryMs } from '../../background/retry.ts';
@@ -17,15 +17,15 @@ import { ALL_MESSAGES, interestStep, writeChange, type InterestChanges } from '.
 import { type Subscriber, type TopicKind, topicKind, type Topics } from './pubsub-topics.ts';
 import { countedBytesOf, writeCount } from './subscriber-counts.ts';
 
-/** A node with more topics than this asks for every message, which bounds the memory and the work of its followers. */
+/** A node with more topics than this asks for every message, which bounds the memory and the work of its publishers. */
 const MAX_CHANNELS = 65_536;
 export const MAX_PATTERNS = 1_024;
 
-/** A follower that counts subscribers needs every pattern for that, so it gets far more. They must fit into one message. */
+/** A publisher that counts subscribers needs every pattern for that, so it gets far more. They must fit into one message. */
 const MAX_COUNTED_PATTERNS = 65_536;
 const MAX_COUNTED_PATTERN_BYTES = 8 * 1024 * 1024;
 
-export interface FollowersDeps {
+export interface PublishersDeps {
   readonly timers: Pick<Timers, 'after' | 'atTickEnd'>;
   readonly topics: Pick<Topics<Subscriber>, 'count' | 'names' | 'subscribersOf'>;
   isHealthy(member: NodeName): boolean;
@@ -38,7 +38,7 @@ export interface FollowersDeps {
   ask(member: NodeName, changes: InterestChanges): Promise<boolean | undefined>;
 }
 
-interface Follower {
+interface Publisher {
   readonly serial: number;
   readonly wantsCounts: boolean;
   /** `open`: it sends every message, and needs no changes. `outdated`: it may have missed a change. */
@@ -47,9 +47,9 @@ interface Follower {
   asked: number;
 }
 
-export class PubSubFollowers {
-  private readonly deps: FollowersDeps;
-  private readonly followers = new Map<NodeName, Follower>();
+export class PubSubPublishers {
+  private readonly deps: PublishersDeps;
+  private readonly publishers = new Map<NodeName, Publisher>();
   /** The changes that have not been sent yet. */
   private unsent: { readonly changes: ByteWriter; readonly counts: ByteWriter } | undefined = undefined;
   private readonly unanswered = new Set<Promise<unknown>>();
@@ -57,7 +57,7 @@ export class PubSubFollowers {
   private hasAnnounced = false;
   private patternBytes = 0;
 
-  constructor(deps: FollowersDeps) {
+  constructor(deps: PublishersDeps) {
     this.deps = deps;
   }
 
@@ -66,8 +66,8 @@ export class PubSubFollowers {
     const { topics } = this.deps;
     this.flush();
     const state = this.fullness(wantsCounts) > 1 ? 'open' : 'current';
-    const follower: Follower = { serial, wantsCounts, state, asked: 0 };
-    this.followers.set(member, follower);
+    const publisher: Publisher = { serial, wantsCounts, state, asked: 0 };
+    this.publishers.set(member, publisher);
     const writer = new ByteWriter();
     if (state === 'open') writer.raw(ALL_MESSAGES);
     else {
@@ -78,36 +78,36 @@ export class PubSubFollowers {
         }
       }
     }
-    this.send(member, follower, writer.written());
+    this.send(member, publisher, writer.written());
   }
 
-  /** Drops a follower that is no longer a member. */
+  /** Drops a publisher that is no longer a member. */
   forget(member: NodeName): void {
-    this.followers.delete(member);
+    this.publishers.delete(member);
   }
 
   /** Called when a topic gets its first subscriber at this node, or loses its last. */
   changed(kind: TopicKind, name: Uint8Array, isAdded: boolean): void {
     if (kind === topicKind.PATTERN) this.patternBytes += isAdded ? countedBytesOf(name) : -countedBytesOf(name);
-    if (this.followers.size > 0) writeChange(this.toSend().changes, kind, name, isAdded);
+    if (this.publishers.size > 0) writeChange(this.toSend().changes, kind, name, isAdded);
   }
 
   counted(kind: TopicKind, name: Uint8Array, subscribers: number): void {
     if (this.isCounted) writeCount(this.toSend().counts, kind, name, subscribers);
   }
 
-  /** Whether the PUBLISH of some follower counts this node's subscribers. */
+  /** Whether the PUBLISH of some publisher counts this node's subscribers. */
   get isCounted(): boolean {
-    for (const { wantsCounts } of this.followers.values()) if (wantsCounts) return true;
+    for (const { wantsCounts } of this.publishers.values()) if (wantsCounts) return true;
     return false;
   }
 
-  private toSend(): NonNullable<PubSubFollowers['unsent']> {
+  private toSend(): NonNullable<PubSubPublishers['unsent']> {
     if (this.unsent === undefined) this.deps.timers.atTickEnd(() => this.flush());
     return (this.unsent ??= { changes: new ByteWriter(), counts: new ByteWriter() });
   }
 
-  /** Resolves when the followers know all subscriptions so far. Returns undefined if they do already. */
+  /** Resolves when the publishers know all subscriptions so far. Returns undefined if they do already. */
   announce(): Promise<unknown> | undefined {
     if (!this.hasAnnounced) for (const met of this.deps.meetAll()) this.confirmAfter(met);
     this.hasAnnounced = true;
@@ -117,11 +117,11 @@ export class PubSubFollowers {
   }
 
   close(): void {
-    this.followers.clear();
+    this.publishers.clear();
     this.retry?.cancel();
   }
 
-  /** Returns this node's topics as a fraction of the limits for such a follower. */
+  /** Returns this node's topics as a fraction of the limits for such a publisher. */
   private fullness(wantsCounts: boolean): number {
     const { topics } = this.deps;
     const channels = (topics.count(topicKind.CHANNEL) + topics.count(topicKind.SHARD)) / MAX_CHANNELS;
@@ -136,18 +136,18 @@ export class PubSubFollowers {
     const { changes, counts } = this.unsent;
     this.unsent = undefined;
     const withCounts = counts.raw(changes.written()).written();
-    for (const [member, follower] of this.followers) {
-      const fullness = this.fullness(follower.wantsCounts);
-      if (follower.state === 'open' && fullness <= 1 / 2) this.outdate(follower);
-      if (follower.state !== 'current') continue;
-      if (fullness > 1) follower.state = 'open';
-      const bytes = fullness > 1 ? ALL_MESSAGES : follower.wantsCounts ? withCounts : changes.written();
-      if (bytes.length > 0) this.send(member, follower, bytes);
+    for (const [member, publisher] of this.publishers) {
+      const fullness = this.fullness(publisher.wantsCounts);
+      if (publisher.state === 'open' && fullness <= 1 / 2) this.outdate(publisher);
+      if (publisher.state !== 'current') continue;
+      if (fullness > 1) publisher.state = 'open';
+      const bytes = fullness > 1 ? ALL_MESSAGES : publisher.wantsCounts ? withCounts : changes.written();
+      if (bytes.length > 0) this.send(member, publisher, bytes);
     }
   }
 
-  private outdate(follower: Follower): void {
-    follower.state = 'outdated';
+  private outdate(publisher: Publisher): void {
+    publisher.state = 'outdated';
     this.retry ??= this.deps.timers.after(retryMs.CATCH_UP, () => {
       this.retry = undefined;
       this.cancelOutdated();
@@ -155,22 +155,22 @@ export class PubSubFollowers {
   }
 
   private cancelOutdated(): void {
-    for (const [member, follower] of this.followers) {
-      if (follower.state !== 'outdated') continue;
-      if (follower.asked === 0 && this.deps.isHealthy(member)) this.send(member, follower, EMPTY);
-      else this.outdate(follower);
+    for (const [member, publisher] of this.publishers) {
+      if (publisher.state !== 'outdated') continue;
+      if (publisher.asked === 0 && this.deps.isHealthy(member)) this.send(member, publisher, EMPTY);
+      else this.outdate(publisher);
     }
   }
 
-  /** Sends changes, or a cancellation if the follower is outdated. */
-  private send(member: NodeName, follower: Follower, changes: Uint8Array): void {
-    const step = follower.state === 'outdated' ? interestStep.CANCEL : interestStep.CHANGES;
-    follower.asked++;
-    const answered = this.deps.ask(member, { step, serial: follower.serial, changes }).then((goesOn) => {
-      follower.asked--;
-      if (this.followers.get(member) !== follower) return;
-      if (goesOn === undefined) this.outdate(follower);
-      else if (!goesOn) this.followers.delete(member);
+  /** Sends changes, or a cancellation if the publisher is outdated. */
+  private send(member: NodeName, publisher: Publisher, changes: Uint8Array): void {
+    const step = publisher.state === 'outdated' ? interestStep.CANCEL : interestStep.CHANGES;
+    publisher.asked++;
+    const answered = this.deps.ask(member, { step, serial: publisher.serial, changes }).then((goesOn) => {
+      publisher.asked--;
+      if (this.publishers.get(member) !== publisher) return;
+      if (goesOn === undefined) this.outdate(publisher);
+      else if (!goesOn) this.publishers.delete(member);
     });
     this.confirmAfter(answered);
   }

@@ -27,7 +27,7 @@ interface Closing {
   readonly timers: readonly Timer[];
 }
 
-export class LeaseFollower {
+export class ForeignLeases {
   private readonly deps: LeaseDeps;
   private readonly demand: LeaseDemand;
   private readonly revoker: LeaseRevoker;

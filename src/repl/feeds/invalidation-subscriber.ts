@@ -59,7 +59,7 @@ const GATHER_MS = 20;
 /** The size limit of the map `own`, which remembers the versions recently written to this node's own copies of rows. */
 const MAX_OWN = 100_000;
 
-export interface InvalidationFollowerDeps {
+export interface InvalidationSubscriberDeps {
   readonly timers: Pick<Timers, 'after'>;
   readonly jobs: Pick<Jobs, 'every'>;
   /** Reads the monotonic clock. */
@@ -84,8 +84,8 @@ interface Source {
   trustedUntilMs: number;
 }
 
-export class InvalidationFollower {
-  private readonly deps: InvalidationFollowerDeps;
+export class InvalidationSubscriber {
+  private readonly deps: InvalidationSubscriberDeps;
   private readonly sources = new Map<string, Source>();
   /**
    * The versions written to this node's own copies of rows since the subscriptions were last renewed. `ownBefore` holds
@@ -99,7 +99,7 @@ export class InvalidationFollower {
   private isInvalidationPlanned = false;
   private invalidatedAtMs = 0;
 
-  constructor(deps: InvalidationFollowerDeps) {
+  constructor(deps: InvalidationSubscriberDeps) {
     this.deps = deps;
   }
 
@@ -115,7 +115,7 @@ export class InvalidationFollower {
   private async begin(): Promise<void> {
     assert(
       this.timer === undefined && this.sources.size === 0,
-      'a follower that starts trusts no earlier subscription',
+      'a subscriber that starts trusts no earlier subscription',
     );
     this.timer = this.deps.jobs.every({ name: 'change-feed', intervalMs: ASK_MS }, () => void this.askAll());
     this.deps.followSelf(true);
