@@ -50,6 +50,10 @@ const MAX_ARENA_BYTES = 0x7fff_fff0;
 
 const TWO_32 = 0x1_0000_0000;
 
+const NO_MEMORY = new SharedArrayBuffer(0);
+const NO_BYTES = new Uint8Array(NO_MEMORY);
+const NO_WORDS = new Uint32Array(NO_MEMORY);
+
 /** Where an arena ended at some moment. */
 export interface ArenaPlace {
   readonly arena: Arena;
@@ -60,10 +64,12 @@ export interface ArenaPlace {
 }
 
 export class Arena {
-  buffer: SharedArrayBuffer;
-  bytes: Uint8Array;
+  // V8 takes a field that was assigned only once for a constant. The first `release` would then discard the optimized code
+  // of every read and write, long after the start.
+  buffer = NO_MEMORY;
+  bytes: Uint8Array = NO_BYTES;
   /** The same memory as `bytes`. */
-  words: Uint32Array;
+  words: Uint32Array = NO_WORDS;
   /** Where the next record goes. */
   end = FILE_HEADER_BYTES;
   /** Start of the open group; 0: none is open. */
@@ -153,9 +159,9 @@ export class Arena {
   /** Gives up the memory for another arena; this one cannot be read any more. */
   release(): SharedArrayBuffer {
     const memory = this.buffer;
-    this.buffer = new SharedArrayBuffer(0);
-    this.bytes = new Uint8Array(this.buffer);
-    this.words = new Uint32Array(this.buffer);
+    this.buffer = NO_MEMORY;
+    this.bytes = NO_BYTES;
+    this.words = NO_WORDS;
     return memory;
   }
 
