@@ -16,7 +16,7 @@ import { hasKvrocks, KVROCKS_HELP } from './kvrocks.ts';
 import { highestRate } from './mixed.ts';
 import { MixedServer, SERVER_KINDS } from './mixed-servers.ts';
 import { stolenUs } from './process-cpu.ts';
-import { isGood, SERVICE_LEVEL_MS, WINDOW_SECONDS, windowOf, windowsOf } from './service-windows.ts';
+import { GOOD_SHARE, isGood, SERVICE_LEVEL_MS, WINDOW_SECONDS, windowOf, windowsOf } from './service-windows.ts';
 import { fixed, machine, markdownTable, mebibytes, whole } from './statistics.ts';
 
 const HELP = `npm run bench -- service-level [options]
@@ -34,7 +34,6 @@ ${KVROCKS_HELP}
 `;
 
 const CACHES = ['warm', 'cold'];
-const GOOD_SHARE = 0.99;
 
 /** These windows are not judged. V8 compiles the code in them, and the caches adjust to the rate. */
 const LEAD_IN_WINDOWS = 2;

@@ -8,6 +8,9 @@ export const WINDOW_SECONDS = 5;
 /** The limits on p99 within a window. */
 export const SERVICE_LEVEL_MS = { reads: 10, writes: 20 };
 
+/** The service level holds if this share of the windows is good. */
+export const GOOD_SHARE = 0.99;
+
 export interface Window {
   readonly readsP99Ms: number;
   readonly writesP99Ms: number;
@@ -33,6 +36,7 @@ export function windowsOf(requests: Requests, perSecond: number): Window[] {
   return Array.from({ length }, (_, i) => windowOf(requests, i * size, (i + 1) * size));
 }
 
-export function isGood({ readsP99Ms, writesP99Ms, errors }: Window): boolean {
-  return errors === 0 && readsP99Ms < SERVICE_LEVEL_MS.reads && writesP99Ms < SERVICE_LEVEL_MS.writes;
+/** `slack` multiplies the limits. */
+export function isGood({ readsP99Ms, writesP99Ms, errors }: Window, slack = 1): boolean {
+  return errors === 0 && readsP99Ms < slack * SERVICE_LEVEL_MS.reads && writesP99Ms < slack * SERVICE_LEVEL_MS.writes;
 }

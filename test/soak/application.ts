@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Prng } from '../sim/prng.ts';
 import { until } from '../support/until.ts';
 import { Client, type Exchange, PASSWORD, unavailable } from './client.ts';
-import type { Pace } from './pace.ts';
+import { MAX_BACKLOG_MS, type Pace } from './pace.ts';
 import type { Site } from './site.ts';
 
 /** The scripts of a restricted user take other paths. */
@@ -24,6 +24,8 @@ export class Application {
   readonly pace: Pace;
   /** The number of failed requests that no fault explains. */
   unexcused = 0;
+  /** The pace counts from the end of the upgrade. Before that, all clients and tools start at once on nodes that have compiled nothing. */
+  isMeasured = false;
   private waitsMs: number[] = [];
   private clients = 0;
   private running = 0;
@@ -60,7 +62,9 @@ export class Application {
     const { pace, site, random } = this;
     const intervalMs = pace.join(weight);
     this.loop(step, (dueMs) => {
-      const isCounted = !this.isStopped && !site.timeline.wasDisturbed(dueMs, INTERRUPTIONS);
+      const isCounted = this.isMeasured && !this.isStopped && !site.timeline.wasDisturbed(dueMs, INTERRUPTIONS);
+      const lateMs = Math.round(performance.now() - dueMs);
+      if (isCounted && lateMs > MAX_BACKLOG_MS) site.timeline.append('pace', JSON.stringify({ dueMs, lateMs }));
       return pace.next(dueMs, intervalMs() * (0.5 + random.next()), performance.now(), isCounted);
     });
   }

@@ -1,12 +1,12 @@
 /** The everyday patterns, and some for the other types. Their keys are bounded, so the live data soon stops growing. */
 
 import { PATTERNS } from '../bench/patterns/all-patterns.ts';
-import { type Action, type Player, text, times } from '../bench/patterns/pattern.ts';
+import { type Action, type Player, text } from '../bench/patterns/pattern.ts';
 import type { Application } from './application.ts';
 import { type Client, insist, unavailable } from './client.ts';
 
 const PLAYERS = 6;
-const WEIGHT = 10;
+const WEIGHT = 5;
 
 /** The patterns draw the names of many keys from a billion. Here they have only so many. */
 const MAX_CHOICES = 200;
@@ -29,21 +29,6 @@ const OTHER_TYPES = [
   // These names never return, so only the purge can remove their tombstones.
   'SET brief:@ 1 PX 500; SET brief:@:# 1 PX 2000; SET gone:@ 1; DEL gone:@',
 ];
-
-/** Now and then some slots with tombstones are so busy that their replicas are never equal, which the purge must cope with. */
-const BURST = { pauseMs: 4_000, lengthMs: 3_000, writers: 2, tags: times(6, (i) => `{busy${i}}`) };
-
-async function burst(client: Client, writers: readonly Client[]): Promise<void> {
-  await client.pipeline(BURST.tags.map((tag) => ['SET', tag + Date.now(), 1, 'PX', 500]));
-  const untilMs = performance.now() + BURST.lengthMs;
-  const write = async (writer: Client, me: number): Promise<void> => {
-    writer.recycle();
-    // At this level, the writes follow one another faster than they reach the other replicas.
-    while (performance.now() < untilMs)
-      await writer.pipeline(BURST.tags.map((tag) => ['KV.WITH', 'one', 'SET', tag + me, 1]));
-  };
-  await Promise.all(writers.map((writer, me) => write(writer, me).catch(unavailable)));
-}
 
 /** Cuts back what the patterns only add to. */
 const TRIMMING = 'XTRIM events MAXLEN 100; LTRIM sk:backlog 0 1999';
@@ -71,8 +56,6 @@ export async function startEveryday(application: Application): Promise<void> {
   filler.close();
   const patterns = [...PATTERNS.values()];
   for (const lines of [...OTHER_TYPES, TRIMMING]) patterns.push({ step: actionOf(lines) });
-  const writers = times(BURST.writers, () => application.newClient());
-  application.every(BURST.pauseMs, (client) => burst(client, writers));
   for (let me = 0; me < PLAYERS; me++) {
     application.repeat(WEIGHT, async (client) => {
       const { fill, step, writer } = random.pick(patterns);

@@ -1,10 +1,8 @@
-/** Is loaded into the veteran. It collects the garbage now and then, and stores the size of the heap in the file that its URL names. */
+/** Is loaded into the veteran. On SIGWINCH it collects the garbage, and stores the size of the heap in the file that its URL names. */
 
 import { renameSync, writeFileSync } from 'node:fs';
 import { getHeapCodeStatistics, getHeapStatistics } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
-
-const INTERVAL_MS = 20_000;
 
 const path = new URL(import.meta.url).searchParams.get('file');
 
@@ -17,4 +15,4 @@ function measure(file: string): void {
   renameSync(`${file}.new`, file);
 }
 
-if (isMainThread && path !== null) setInterval(measure, INTERVAL_MS, path).unref();
+if (isMainThread && path !== null) process.on('SIGWINCH', () => measure(path));

@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync } from 'node:fs';
 import { appendFile } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { must } from '../../src/util/assert.ts';
 import type { NodeOptions } from '../support/cluster-process.ts';
@@ -15,6 +16,13 @@ import type { Timeline } from './timeline.ts';
 /** Every machine has its own address. The harness uses the plain port only to see that a node has started. */
 export const TLS_PORT = 7100;
 const PLAIN_PORT = 7000;
+
+/** With fewer cores, the nodes, the tools and the clients wait for one another. */
+export const ENOUGH_CORES = 8;
+export const IS_CROWDED = availableParallelism() < ENOUGH_CORES;
+
+/** This is what docs/sizing.md advises for nodes with less than two cores each. */
+const CROWDED_FLAGS = IS_CROWDED ? ['--v8-pool-size=1'] : [];
 
 /** `kvorum status` reports a problem below one free gibibyte. */
 const DISK_BYTES = 2 * 2 ** 30;
@@ -89,7 +97,7 @@ export class Host {
     const server = (this.server = await startKvorum({
       ...start,
       main: this.main,
-      nodeFlags: [...this.nodeFlags, this.clock.nodeFlag],
+      nodeFlags: [...CROWDED_FLAGS, ...this.nodeFlags, this.clock.nodeFlag],
       port: PLAIN_PORT,
       directory: join(this.directory, 'data'),
       flags: [...(start.flags ?? []), '--tls-port', String(TLS_PORT), ...shards],

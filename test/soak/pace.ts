@@ -18,7 +18,7 @@ const YARDSTICK = {
 const YARDSTICK_RUNS = 5;
 
 /** A client that is further behind than this leaves steps out, so that a fault does not end in a flood. */
-const MAX_BACKLOG_MS = 1_000;
+export const MAX_BACKLOG_MS = 1_000;
 
 /** Returns the SETs a second that redis-server answers without pipelines. */
 export async function redisRate(): Promise<number> {

@@ -10,6 +10,7 @@ import type { Application } from './application.ts';
 import { type Allowance, type Point, trendOf } from './trend.ts';
 
 const INTERVAL_MS = 5_000;
+const COLLECTION_MS = 500;
 const MIB = 2 ** 20;
 
 /** A shorter time does not cover enough cycles of compaction and purge to tell them from growth. */
@@ -48,6 +49,13 @@ export class Resources {
       '--heapsnapshot-signal=SIGUSR2',
       `--diagnostic-dir=${site.timeline.directory}`,
     ];
+  }
+
+  /** The collection stops the veteran for a moment. A process without the probe ignores the signal. */
+  async measureHeap(): Promise<void> {
+    const { veteran } = this.application.site;
+    if (veteran.isUp) process.kill(veteran.pid, 'SIGWINCH');
+    await sleep(COLLECTION_MS);
   }
 
   async watch(): Promise<never> {

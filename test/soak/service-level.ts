@@ -1,17 +1,24 @@
 /** Plain GETs and SETs of 1 kB, whose latency is judged in windows as that of the benchmark `service-level` is. */
 
 import { text } from '../bench/patterns/pattern.ts';
-import { isGood, WINDOW_SECONDS, windowOf } from '../bench/service-windows.ts';
+import { type Window, WINDOW_SECONDS, windowOf } from '../bench/service-windows.ts';
 import { type Application, INTERRUPTIONS } from './application.ts';
 import { type Client, unavailable } from './client.ts';
 
 /** Each has at most one request under way, so they are many. */
 const CLIENTS = 16;
-const WEIGHT = 12;
+const WEIGHT = 15;
 const KEYS = 2_000;
 const READ_SHARE = 0.8;
 const VALUE = text(1_000);
 const WINDOW_MS = 1000 * WINDOW_SECONDS;
+
+/** A burst is too much load on purpose. */
+const UNJUDGED_STEPS = [...INTERRUPTIONS, 'burst'];
+
+export interface SoakWindow extends Window {
+  readonly startMs: number;
+}
 
 interface Requests {
   readonly latenciesMs: number[];
@@ -29,26 +36,24 @@ export class ServiceLevel {
     for (let i = 0; i < CLIENTS; i++) application.repeat(WEIGHT, (client, dueMs) => this.step(client, dueMs));
   }
 
-  /** Judges the windows between these times that no fault has touched, and logs each bad one with the steps in it. */
-  judge(fromMs: number, untilMs: number): { good: number; judged: number } {
+  /** Returns the windows between these times that no fault or burst has touched, and logs each with the steps in it. */
+  undisturbed(fromMs: number, untilMs: number): SoakWindow[] {
     const { timeline } = this.application.site;
-    const verdict = { good: 0, judged: 0 };
+    const found: SoakWindow[] = [];
     for (const [number, { latenciesMs, isWrite, hasFailed }] of this.windows) {
       const [startMs, endMs] = [number * WINDOW_MS, (number + 1) * WINDOW_MS];
-      const periods = timeline.between(startMs, endMs);
-      const isDisturbed = periods.some(({ kind, name }) => kind === 'fault' || INTERRUPTIONS.includes(name));
-      if (startMs < fromMs || endMs > untilMs || isDisturbed) continue;
+      if (startMs < fromMs || endMs > untilMs || timeline.wasDisturbed(startMs, UNJUDGED_STEPS, endMs)) continue;
       const requests = {
         latenciesMs: Float32Array.from(latenciesMs),
         isWrite: Uint8Array.from(isWrite),
         hasFailed: Uint8Array.from(hasFailed),
       };
-      const window = windowOf(requests, 0, latenciesMs.length);
-      verdict.judged++;
-      if (isGood(window)) verdict.good++;
-      else timeline.append('windows', JSON.stringify({ startMs, ...window, steps: periods.map(({ name }) => name) }));
+      const window = { startMs, ...windowOf(requests, 0, latenciesMs.length) };
+      found.push(window);
+      const steps = timeline.between(startMs, endMs).map(({ name }) => name);
+      timeline.append('windows', JSON.stringify({ ...window, steps }));
     }
-    return verdict;
+    return found;
   }
 
   private async step(client: Client, dueMs: number): Promise<void> {

@@ -56,10 +56,8 @@ export class Timeline {
     return this.periods.filter((period) => period.fromMs <= untilMs && period.untilMs >= fromMs);
   }
 
-  /** Whether a fault, or a step with one of these names, has been in progress at some moment since that time. */
-  wasDisturbed(sinceMs: number, steps: readonly string[] = []): boolean {
-    return this.periods.some(
-      ({ kind, name, untilMs }) => untilMs >= sinceMs && (kind === 'fault' || steps.includes(name)),
-    );
+  /** Whether a fault, or a step with one of these names, has been in progress at some moment between these times. */
+  wasDisturbed(sinceMs: number, steps: readonly string[] = [], untilMs = Infinity): boolean {
+    return this.between(sinceMs, untilMs).some(({ kind, name }) => kind === 'fault' || steps.includes(name));
   }
 }
