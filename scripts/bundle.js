@@ -59,6 +59,13 @@ const youngClosures = {
   },
 };
 
+/** V8 keeps the source, and a single character beyond Latin-1 would double its size. */
+function inLatin1(text) {
+  if (/(?:\\|String\.raw.*)[\u0100-\uffff]/.test(text))
+    throw new Error('an escape would change the meaning of a character');
+  return text.replaceAll(/[\u0100-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
 /**
  * Turns a bundle into a function in a file of its own, whose bytecode can be cached (src/env/cached-script.ts). What stays in the
  * module are the imports, which it passes to that function, and the one export.
@@ -70,7 +77,7 @@ async function cacheBytecode(entry, exported) {
   const text = await readFile(file, 'utf8');
   const imports = [...text.matchAll(importLine)];
   const names = imports.flatMap(([, clause]) => clause.replaceAll(/[\w$*]+ as /g, '').match(/[\w$]+/g)).join(', ');
-  const body = text
+  const body = inLatin1(text)
     .replaceAll(importLine, '')
     .replaceAll('import.meta.url', 'moduleUrl$')
     .replaceAll('await import(', 'await importModule$(')

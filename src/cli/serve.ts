@@ -22,6 +22,7 @@ import {
   writePidFile,
 } from '../env/service.ts';
 import { onStopSignals } from '../env/stop-signals.ts';
+import { collectGarbage } from '../env/v8-flags.ts';
 import { readMachine, readMemoryLimit } from '../node/process-facts.ts';
 import { checkShards } from './shards/shard-config.ts';
 import { CONTENT_TYPE, expositionOf } from '../admin/metrics/exposition.ts';
@@ -49,6 +50,8 @@ interface Program {
 /** Returns the exit code if the server cannot start; otherwise the process continues, and ends by itself. */
 export async function serve(line: Parameters<typeof Config.load>[1], program: Program): Promise<number> {
   const { argv, version } = program;
+  // The files of the source and its bytecode are still in memory, and an idle process might never collect them.
+  collectGarbage();
   if (cluster.isWorker && argv[0] === SHARD_FLAG) {
     serveShard(Number(argv[1]), version);
     return 0;
