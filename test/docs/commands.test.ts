@@ -21,7 +21,7 @@ const page = pages.join('\n');
 
 /** The text of each section, by its heading. */
 const sections = new Map(
-  page.split(/^#{1,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section] as const),
+  page.split(/^#{2,3} /m).map((section) => [section.slice(0, section.indexOf('\n')), section] as const),
 );
 
 /** A section without ACL categories has those of its command, or those at the top of its page. */
