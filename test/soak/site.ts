@@ -21,6 +21,9 @@ import type { Timeline } from './timeline.ts';
 const DIRECTIVES = `--cluster-enabled yes --cluster-secret soak --requirepass ${PASSWORD} --tls-cluster yes
   --memtable-size 4mb --block-cache-size 8mb --changes-retention 300`;
 
+/** The veteran has the smallest budget of the manual, which it fills within minutes. An I/O thread may take half of what is added. */
+const VETERAN_MIB = { budget: 256, forEachThread: 64 };
+
 const TOOL_TIMEOUT_MS = 600_000;
 const HEALING_MS = 180_000;
 
@@ -38,6 +41,7 @@ export class Site {
   /** The options with which a tool logs in. */
   readonly login: readonly string[];
   private readonly flags: readonly string[];
+  private readonly veteranFlags: readonly string[];
   private made = 0;
 
   constructor(timeline: Timeline, main: string, ioThreads: number) {
@@ -60,6 +64,7 @@ export class Site {
       '--tls-key-file',
       key,
     ];
+    this.veteranFlags = ['--memory-budget', `${VETERAN_MIB.budget + (ioThreads - 1) * VETERAN_MIB.forEachThread}mb`];
   }
 
   /** This machine is never restarted after its upgrade, because that would hide a leak. */
@@ -86,7 +91,7 @@ export class Site {
   async startHost(main = this.main): Promise<Host> {
     const number = this.made++;
     const place = this.bridge.place(number);
-    const flags = [...(place.flags ?? []), ...this.flags];
+    const flags = [...(place.flags ?? []), ...this.flags, ...(number === 0 ? this.veteranFlags : [])];
     const host = new Host({
       number,
       timeline: this.timeline,
