@@ -23,6 +23,7 @@ import { compareVersions, type Version } from '../../keyspace/versions/version.t
 import { assert } from '../../util/assert.ts';
 import type { ReplicaRequest } from '../register/replica-message.ts';
 import { type Chained, RowTable } from '../register/row-table.ts';
+import { hasSlot, type SlotRange } from './slot-list.ts';
 
 export interface Passage {
   /** The highest ballot that may pass. */
@@ -218,6 +219,13 @@ export class ClaimTable {
     for (const { claims } of this.sets)
       for (const claim of claims) if (claim && isGranted(claim) && has(slotOfRow(claim.row), claim)) return claim;
     return undefined;
+  }
+
+  /** Returns a claim in these slots whose write a promise of `version` would refuse. Its batch would take effect in part. */
+  outbidBy(version: Version, slots: readonly SlotRange[]): Claim | undefined {
+    return this.anyWhere(
+      (slot, claim) => hides(claim) && compareVersions(claim.ballot as Version, version) <= 0 && hasSlot(slots, slot),
+    );
   }
 
   /** Calls `run` when the claim may have ended. */

@@ -12,7 +12,6 @@
 
 import { ByteReader, ByteWriter, DamagedError } from '../../util/byte-cursor.ts';
 import {
-  compareVersions,
   readVersion,
   type Version,
   VERSION_BYTES,
@@ -20,7 +19,7 @@ import {
   ZERO_VERSION,
 } from '../../keyspace/versions/version.ts';
 import { hasSlot, readSlots, type SlotRange, writeSlots } from './slot-list.ts';
-import type { Claim, ClaimTable } from './claim-table.ts';
+import type { ClaimTable } from './claim-table.ts';
 import { priority } from '../../cluster/frame.ts';
 import { method } from '../../cluster/rpc.ts';
 import { wire } from '../../util/wire.ts';
@@ -63,7 +62,7 @@ export interface MoveReplica {
   /** `votes` is false for a slot in which this replica may have lost writes. */
   readonly recall: { votes(slot: number): boolean };
   readonly journals: { endWide(): boolean };
-  readonly claims: Pick<ClaimTable, 'anyWhere'>;
+  readonly claims: Pick<ClaimTable, 'anyWhere' | 'outbidBy'>;
   /**
    * Whether a transaction uploaded a large value to one of these slots before `epoch` (uploads.ts), and may still need
    * it.
@@ -90,11 +89,8 @@ export function answerMove(
   replica: MoveReplica,
 ): Uint8Array | Promise<Uint8Array> {
   if (epochInForce < epoch) return NOT_YET;
-  const hasClaim = (isMeant: (claim: Claim) => boolean): boolean =>
-    replica.claims.anyWhere((slot, claim) => isMeant(claim) && hasSlot(request.slots, slot)) !== undefined;
   if (request.kind === 'raise') {
-    // The new promise would refuse a part of such a batch's writes.
-    if (hasClaim(({ ballot }) => ballot !== undefined && compareVersions(ballot, request.version) <= 0)) return NOT_YET;
+    if (replica.claims.outbidBy(request.version, request.slots) !== undefined) return NOT_YET;
     if (!replica.raisePromises(request.slots, request.version)) return NOT_YET;
     if (!replica.isInherited(request.slots)) return Uint8Array.of(YES);
     // All former replicas delete their rows next. Under `appendfsync everysec`, a power failure would then cost keys of
@@ -113,7 +109,8 @@ export function answerMove(
   // rows, so the incoming replicas would lack the value and could not finish such a transaction.
   if (replica.hasUploadBefore(request.slots, epoch)) return NOT_YET;
   // A batch that has claimed a row in an earlier epoch may still write it without the incoming replicas.
-  if (hasClaim(({ set }) => set.epoch < epoch)) return NOT_YET;
+  const earlier = replica.claims.anyWhere((slot, { set }) => set.epoch < epoch && hasSlot(request.slots, slot));
+  if (earlier !== undefined) return NOT_YET;
   const answer = new Uint8Array(1 + VERSION_BYTES);
   answer[0] = YES;
   writeVersion(answer, 1, replica.highestPromise(request.slots));

@@ -103,6 +103,9 @@ export class SlotQueries {
     const refusal = this.refusalOf(request.slots, epoch, true);
     if (refusal !== undefined) return refusal;
     if (request.kind === 'journals') return this.openJournals(request.slots);
+    const claim = replica.claims.outbidBy(request.version, request.slots);
+    if (claim !== undefined)
+      return new Promise((resolve) => replica.claims.wait(claim, () => resolve(this.recall(request, epoch, waits))));
     if (!replica.raisePromises(request.slots, request.version))
       return new Failed('this replica cannot promise that ballot yet');
     let isTrusted = true;

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { EngineError } from '../../../src/engine/engine-error.ts';
 import { must } from '../../../src/util/assert.ts';
 import { EXPIRED_MS, farAndNear, sendPipeline, SLOW_MS } from './pipeline-schedules.ts';
-import { distantNodes, msOf, ROUND_TRIP_MS } from './round-trips.ts';
+import { distantNodes, keepBusy, msOf, ROUND_TRIP_MS } from './round-trips.ts';
 import { scenario } from './scenario.ts';
 import type { Stage } from './stage.ts';
 
@@ -106,4 +106,28 @@ scenario('a write that has waited for a claim does not rewrite its large collect
   await stage.loop.advance(ROUND_TRIP_MS);
   assert.equal(await stage.ask(coordinator, 'RPUSH', tag, 'c'), ':4');
   assert.equal(generation(), before);
+});
+
+scenario('the recovery of a replica fails no batch at the others', async (seed) => {
+  const stage = await distantNodes(5, seed);
+  const victim = must(stage.machines[4], 'five machines');
+  await stage.ask(
+    4,
+    'SET',
+    keyWith(stage, (replicas) => replicas.includes(4)),
+    'unsynced',
+  );
+  victim.end('power cut');
+  await stage.loop.advance(500);
+  const stops = [0, 1, 2, 3].map((index) =>
+    keepBusy(stage, index, () => Array.from({ length: 20 }, (_, i) => ['INCR', `counter${index}.${i}`])),
+  );
+  victim.start();
+  await stage.until(() => victim.node !== undefined && stage.recoveringSlots(4) > 0, 'it recovers', 1);
+  await stage.until(() => stage.recoveringSlots(4) === 0, 'it has recovered');
+  for (const stop of stops)
+    assert.deepEqual(
+      (await stop()).filter((reply) => !reply.startsWith(':')),
+      [],
+    );
 });
