@@ -323,9 +323,11 @@ export function awaitsOnlyLate<V, C, R>(
   // A silent replica stops being late when it is found unhealthy, but the requests that it was sent stay open.
   if (!tally.isAll(yes | refused | unable | lateOf(tally) | (downOf?.(tally) ?? 0))) return false;
   if (tally.isQuorum(yes | refused)) return true;
+  // A new replica refuses only until it has emptied the slot, so the next PREPARE may have its promise.
+  if (attempt.result === undefined) return tally.isQuorum(yes | refused | (unable & ~tally.currentMask));
   // A replica may never be able to accept a journal entry that is proposed a second time, or an opening, because it has
   // promised a higher ballot for a row since. All writes of the lease wait meanwhile, and revoking the lease needs no late replica.
-  if (attempt.result === undefined || !isJournalRow(work.row)) return false;
+  if (!isJournalRow(work.row)) return false;
   // A revocation proposes an entry again too, and has a short deadline so that it can try anew.
   const isOverdue = work.batch.every(({ deadlineMs }) => deadlineMs <= nowMs);
   return isOverdue || work.doubt !== undefined || work.batch.some(({ change }) => isImpatient?.(change) === true);

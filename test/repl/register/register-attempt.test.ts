@@ -41,3 +41,15 @@ void test('a refused proposal does not wait for a replica that has been found un
   assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: () => 0 }, 0), false);
   assert.equal(awaitsOnlyLate(work, { lateOf: () => 0, downOf: (tally) => tally.bitOf(3) }, 0), true);
 });
+
+void test('a PREPARE for which the new replica of a move was not ready does not wait for a late one', () => {
+  const isEndedBy = (unable: number): boolean => {
+    const work = new RowWork<number, number, number>(ROW, { change: 0, deadlineMs: 1_000 });
+    const attempt = new Attempt<number, number>(1, BALLOT, { current: [1, 2, 3], incoming: [1, 3, 4] }, undefined);
+    attempt.yes = attempt.tally.maskOf([1, 2, 4].filter((member) => member !== unable));
+    attempt.unable = attempt.tally.bitOf(unable);
+    work.attempt = attempt;
+    return awaitsOnlyLate(work, { lateOf: (tally) => tally.bitOf(3) }, 0);
+  };
+  assert.deepEqual([isEndedBy(4), isEndedBy(2)], [true, false]);
+});
