@@ -97,7 +97,7 @@ function newRounds(
   keeper.onTopology((next, previous) => {
     if (next.clusterId !== previous?.clusterId) {
       // What this node has settled on in a cluster of its own says nothing about this one.
-      if (previous !== undefined) clock.distrust(msOfStamp(identity.hlc.newest));
+      if (clock.isKnown && next.members.length > 1) clock.distrust(msOfStamp(identity.hlc.newest));
       rounds.start();
     } else if (clock.standing !== 'agreed') rounds.begin();
   });

@@ -126,6 +126,23 @@ scenario('two nodes keep their time when the third is down and one of their cloc
   for (const index of [0, 1]) assert.equal(await stage.ask(index, 'APPEND', 'session', ''), ':1');
 });
 
+scenario('a founder with a slow clock brings no time into the cluster that it joins', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, later: 1 });
+  await stage.ask(0, 'SET', 'session', 'v', 'EX', '300');
+  // Without this machine, the clocks cannot outvote the founder's.
+  machineOf(stage, 2).end('killed');
+  const founder = machineOf(stage, 3);
+  founder.args = founder.args.toSpliced(founder.args.indexOf('--join'), 2);
+  founder.clock.jump(-HOUR_MS);
+  founder.start();
+  await stage.until(() => founder.node !== undefined && stage.members(3) === 1, 'it has founded a cluster');
+  assert.equal(await stage.ask(3, 'CLUSTER', 'MEET', machineOf(stage, 0).name, '6379'), '+OK');
+  await stage.until(() => stage.members(3) === 4, 'it has joined');
+  await stage.loop.advance(3 * FOLLOWING_MS);
+  for (const index of [0, 1]) assert.ok(Math.abs(await field(stage, index, 'clock_offset_ms')) < 100);
+  assert.ok(Math.abs((await field(stage, 3, 'clock_offset_ms')) + HOUR_MS) < 100);
+});
+
 longScenario('ten machines follow a majority of all, and not that of their neighbours', async (seed) => {
   const stage = await Stage.open({ nodes: 10, seed });
   const isAt = (offsetMs: number): boolean =>
