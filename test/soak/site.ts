@@ -21,8 +21,8 @@ import type { Timeline } from './timeline.ts';
 const DIRECTIVES = `--cluster-enabled yes --cluster-secret soak --requirepass ${PASSWORD} --tls-cluster yes
   --memtable-size 4mb --block-cache-size 8mb --changes-retention 300`;
 
-/** The veteran has the smallest budget of the manual, which it fills within minutes. An I/O thread may take half of what is added. */
-const VETERAN_MIB = { budget: 256, forEachThread: 64 };
+/** The veteran fills this budget within minutes. Below it, garbage would be collected in vain. An I/O thread may take half of what is added. */
+const VETERAN_MIB = { budget: 320, forEachThread: 64 };
 
 const TOOL_TIMEOUT_MS = 600_000;
 const HEALING_MS = 180_000;
