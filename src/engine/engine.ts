@@ -174,7 +174,7 @@ export class Engine implements Store {
         this.isFull = this.#space.isFull;
         wal.keepLittle(this.isFull);
         if (!this.#space.isExhausted) this.#flusher.retry();
-        if (this.isFull && !wasFull && this.retention.isOn) this.retention.dropAll();
+        if (this.isFull && !wasFull) this.retention.makeRoom();
         this.#weigh();
         if (this.isFull !== wasFull) this.onFullChange.emit();
       },

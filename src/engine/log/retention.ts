@@ -135,6 +135,12 @@ export class WalRetention {
     this.#tolerating(() => removeTree(this.#options.disk, this.#directory));
   }
 
+  /** Called when the disk has become full. */
+  makeRoom(): void {
+    const bytes = this.savedBytes;
+    if (bytes > this.#options.reserveBytes * TAIL_PART) this.#giveUp({ bytes });
+  }
+
   /** Must be awaited before the memtable of this arena is flushed. */
   async save(arena: Arena): Promise<void> {
     const { number: wal, end } = arena;
@@ -142,20 +148,13 @@ export class WalRetention {
     const start = wal === this.#released.wal ? Math.min(end, this.#released.checksumAt) : 0;
     // An attempt before a crash may have saved a tail that the WAL has lost.
     this.#drop(wal);
-    const { disk, log, directory, reserveBytes } = this.#options;
+    const { disk, directory, reserveBytes } = this.#options;
     try {
       const freeBytes = disk.freeBytes(directory);
       const tailRoom = Math.min(reserveBytes * TAIL_PART - this.savedBytes, freeBytes / 2);
       const room = Math.min(this.maxBytes - this.savedBytes, Math.max(freeBytes - 2 * reserveBytes, tailRoom));
       if (end - start > room) {
-        log.error('dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full', {
-          event: 'backup',
-          bytes: end - start,
-          freeBytes,
-        });
-        this.dropAll();
-        // The reader has lost its position, so later files are of no use until it has a new one.
-        this.#released = { wal: Infinity, checksumAt: 0 };
+        this.#giveUp({ bytes: end - start, freeBytes });
         return;
       }
       await this.#write(this.#pathOf(wal, start), arena.bytes.subarray(start, end));
@@ -235,6 +234,14 @@ export class WalRetention {
       this.#saved.set(wal, { start, end: start + file.size(), isComplete: true });
       file.close();
     }
+  }
+
+  #giveUp(sizes: { readonly bytes: number; readonly freeBytes?: number }): void {
+    const message = 'dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full';
+    this.#options.log.error(message, { event: 'backup', ...sizes });
+    this.dropAll();
+    // The reader has lost its position, so later files are of no use until it has a new one.
+    this.#released = { wal: Infinity, checksumAt: 0 };
   }
 
   #drop(wal: number): void {
