@@ -16,6 +16,6 @@ void test('a window is bad if its reads or its writes are slow, or a request fai
   delay(3, 1, 2, 20);
   hasFailed[4 * size] = 1;
   delay(5, 0, 100, Infinity);
-  const verdicts = windowsOf({ latenciesMs, isWrite, hasFailed }, perSecond).map(isGood);
+  const verdicts = windowsOf({ latenciesMs, isWrite, hasFailed }, perSecond).map((window) => isGood(window));
   assert.deepEqual(verdicts, [true, false, true, false, false, false]);
 });
