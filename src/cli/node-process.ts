@@ -5,6 +5,7 @@ import { planMemory } from '../config/memory-budget.ts';
 import { LmdbManifest } from '../engine/manifest/lmdb.ts';
 import type { Log } from '../env/env.ts';
 import { followLoopDelay } from '../env/http-page.ts';
+import { linux } from '../env/linux.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
 import { tuneV8 } from '../env/v8-flags.ts';
@@ -38,6 +39,7 @@ export interface NodeProcess extends Served {
 export async function startNodeProcess(options: NodeProcessOptions): Promise<NodeProcess> {
   const { config, log, version, machine } = options;
   tuneV8(planMemory(config, machine.memoryLimitBytes).budgetBytes);
+  linux()?.limitArenaSlack();
   const env = { ...createNodeEnv({ log }), ioThreads: await startIoThreads(config, machine, log) };
   randomizeRowHash(env.random);
   warmUpLua(env.clock);

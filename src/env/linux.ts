@@ -21,6 +21,12 @@ const MAP_SHARED = 1;
 const PR_SET_PDEATHSIG = 1;
 const F_DUPFD_CLOEXEC = 1030;
 const O_CLOEXEC = 0x8_0000;
+const M_TRIM_THRESHOLD = -1;
+const M_MMAP_THRESHOLD = -3;
+
+/** The free memory that malloc may keep at the end of an arena, and the size from which it maps a block by itself. */
+const ARENA_SLACK_BYTES = 2 * 2 ** 20;
+const MAPPED_BLOCK_BYTES = 8 * 2 ** 20;
 
 /** libuv never closes the descriptors of the standard streams, which are below this. */
 const FIRST_FREE_DESCRIPTOR = 3;
@@ -64,6 +70,7 @@ export class Linux {
   readonly #fcntl: Call;
   readonly #pipe2: Call;
   readonly #mallocTrim: Call | undefined;
+  readonly #mallopt: Call | undefined;
   /** One `struct iovec`: an address and a length. */
   readonly #vector = new BigUint64Array(2);
 
@@ -83,8 +90,9 @@ export class Linux {
     this.#pipe2 = declare('int pipe2(void *, int)');
     try {
       this.#mallocTrim = declare('int malloc_trim(size_t)');
+      this.#mallopt = declare('int mallopt(int, int)');
     } catch {
-      // Only glibc has it.
+      // Only glibc has them.
     }
   }
 
@@ -152,6 +160,15 @@ export class Linux {
   /** Returns the memory that malloc holds in its free lists to the operating system. */
   trimMalloc(): void {
     this.#mallocTrim?.(0);
+  }
+
+  /**
+   * `trimMalloc` does not reach the end of a thread's arena, and glibc raises its limit for that to 64 MiB as large blocks
+   * are freed. Each thread would then keep its highest peak for ever. Fixing one threshold fixes both, so both are set.
+   */
+  limitArenaSlack(): void {
+    this.#mallopt?.(M_MMAP_THRESHOLD, MAPPED_BLOCK_BYTES);
+    this.#mallopt?.(M_TRIM_THRESHOLD, ARENA_SLACK_BYTES);
   }
 }
 
