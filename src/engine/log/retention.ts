@@ -95,6 +95,10 @@ export class WalRetention {
     return sum([...this.#saved.values()].map(({ start, end }) => end - start));
   }
 
+  get #tailBytes(): number {
+    return this.#options.reserveBytes * TAIL_PART;
+  }
+
   /** Where the WAL of the active memtable begins. */
   get newest(): { readonly position: WalPosition; readonly sequence: number } {
     const arena = this.#active;
@@ -120,7 +124,7 @@ export class WalRetention {
   /** Takes effect at once, and survives a restart when it has resolved. */
   turn(isOn: boolean): Promise<void> {
     this.isOn = isOn;
-    if (!isOn) this.dropAll();
+    if (!isOn) this.#dropAll();
     return this.#options.values.setValue(RETAINS_WAL, isOn ? Uint8Array.of(1) : EMPTY);
   }
 
@@ -130,7 +134,7 @@ export class WalRetention {
     for (const wal of this.#saved.keys()) if (wal < position.wal) this.#drop(wal);
   }
 
-  dropAll(): void {
+  #dropAll(): void {
     this.#saved.clear();
     this.#tolerating(() => removeTree(this.#options.disk, this.#directory));
   }
@@ -138,7 +142,7 @@ export class WalRetention {
   /** Called when the disk has become full. */
   makeRoom(): void {
     const bytes = this.savedBytes;
-    if (bytes > this.#options.reserveBytes * TAIL_PART) this.#giveUp({ bytes });
+    if (bytes > this.#tailBytes) this.#giveUp({ bytes });
   }
 
   /** Must be awaited before the memtable of this arena is flushed. */
@@ -151,7 +155,7 @@ export class WalRetention {
     const { disk, directory, reserveBytes } = this.#options;
     try {
       const freeBytes = disk.freeBytes(directory);
-      const tailRoom = Math.min(reserveBytes * TAIL_PART - this.savedBytes, freeBytes / 2);
+      const tailRoom = Math.min(this.#tailBytes - this.savedBytes, freeBytes / 2);
       const room = Math.min(this.maxBytes - this.savedBytes, Math.max(freeBytes - 2 * reserveBytes, tailRoom));
       if (end - start > room) {
         this.#giveUp({ bytes: end - start, freeBytes });
@@ -162,9 +166,9 @@ export class WalRetention {
     } catch (error) {
       // Turning the retention off removes the directory, also under a write.
       if (this.isOn || !(error instanceof DiskError)) this.#report(error);
-      this.dropAll();
+      this.#dropAll();
     }
-    if (!this.isOn) this.dropAll();
+    if (!this.isOn) this.#dropAll();
   }
 
   /** Retains the WAL from this position on, in addition to what is retained already. */
@@ -239,7 +243,7 @@ export class WalRetention {
   #giveUp(sizes: { readonly bytes: number; readonly freeBytes?: number }): void {
     const message = 'dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full';
     this.#options.log.error(message, { event: 'backup', ...sizes });
-    this.dropAll();
+    this.#dropAll();
     // The reader has lost its position, so later files are of no use until it has a new one.
     this.#released = { wal: Infinity, checksumAt: 0 };
   }
