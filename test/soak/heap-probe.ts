@@ -1,18 +1,22 @@
-/** Is loaded into the veteran. On SIGWINCH it collects the garbage, and stores the size of the heap in the file that its URL names. */
+/**
+ * Is loaded into the veteran. On SIGWINCH it takes a census of the heap. Its URL names two files: `file` gets the bytes of
+ * the program's objects, and `types` a line with the bytes of each type.
+ */
 
-import { renameSync, writeFileSync } from 'node:fs';
-import { getHeapCodeStatistics, getHeapStatistics } from 'node:v8';
+import { appendFileSync, renameSync, writeFileSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
+import { takeCensus } from './heap-census.ts';
 
-const path = new URL(import.meta.url).searchParams.get('file');
+const { file, types } = Object.fromEntries(new URL(import.meta.url).searchParams);
 
-function measure(file: string): void {
-  globalThis.gc?.();
-  // V8 compiles and discards code for hours, as rare paths come and go.
-  const code = getHeapCodeStatistics();
-  const bytes = getHeapStatistics().used_heap_size - code.code_and_metadata_size - code.bytecode_and_metadata_size;
-  writeFileSync(`${file}.new`, String(bytes));
-  renameSync(`${file}.new`, file);
+async function measure(totalPath: string, typesPath: string): Promise<void> {
+  const startMs = performance.now();
+  const { programBytes, bytesByType } = await takeCensus();
+  const tookMs = Math.round(performance.now() - startMs);
+  writeFileSync(`${totalPath}.new`, String(programBytes));
+  renameSync(`${totalPath}.new`, totalPath);
+  const line = { at: new Date(), tookMs, ...process.memoryUsage(), ...bytesByType };
+  appendFileSync(typesPath, `${JSON.stringify(line)}\n`);
 }
 
-if (isMainThread && path !== null) process.on('SIGWINCH', () => measure(path));
+if (isMainThread && file !== undefined && types !== undefined) process.on('SIGWINCH', () => void measure(file, types));

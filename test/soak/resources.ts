@@ -1,6 +1,7 @@
 /** Samples the clients' latency and the veteran's resources. */
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defaultCollectorOptions } from '../../src/engine/blob/collector.ts';
 import { cpuUs, residentBytes } from '../bench/process-cpu.ts';
@@ -10,7 +11,8 @@ import type { Application } from './application.ts';
 import { type Allowance, type Point, trendOf } from './trend.ts';
 
 const INTERVAL_MS = 5_000;
-const COLLECTION_MS = 500;
+const COLLECTION_MS = 1_000;
+const COLLECTION_PAUSE_MS = 60_000;
 const MIB = 2 ** 20;
 
 /** A shorter time does not cover enough cycles of compaction and purge to tell them from growth. */
@@ -34,6 +36,7 @@ export class Resources {
   readonly series = new Map<string, Point[]>();
   private readonly application: Application;
   private readonly heapFile: string;
+  private collectedMs = -Infinity;
   private last = { usedUs: NaN, commands: NaN };
 
   /** The heap is measured from the veteran's next start on. */
@@ -41,7 +44,8 @@ export class Resources {
     const { site } = application;
     this.application = application;
     this.heapFile = site.file('heap', 'NaN');
-    const probe = new URL(`heap-probe.js?file=${this.heapFile}`, import.meta.url);
+    const types = join(site.timeline.directory, 'heap.log');
+    const probe = new URL(`heap-probe.js?file=${this.heapFile}&types=${types}`, import.meta.url);
     site.veteran.nodeFlags = [
       '--expose-gc',
       '--import',
@@ -51,10 +55,12 @@ export class Resources {
     ];
   }
 
-  /** The collection stops the veteran for a moment. A process without the probe ignores the signal. */
+  /** The collection stops the veteran for a moment, so it is rare. A process without the probe ignores the signal. */
   async measureHeap(): Promise<void> {
     const { veteran } = this.application.site;
-    if (veteran.isUp) process.kill(veteran.pid, 'SIGWINCH');
+    if (!veteran.isUp || performance.now() < this.collectedMs + COLLECTION_PAUSE_MS) return;
+    this.collectedMs = performance.now();
+    process.kill(veteran.pid, 'SIGWINCH');
     await sleep(COLLECTION_MS);
   }
 
