@@ -18,7 +18,7 @@ import type { StatusParts } from '../status/run-status.ts';
 import { counted } from '../tool.ts';
 import { ClusterClient, type ClusterMember } from './cluster-client.ts';
 import { findNodes, type Nodes } from './named-nodes.ts';
-import { planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
+import { layoutOf, planIn, planText, ProgressDisplay, type RebalanceStatus, statusIn } from './rebalance-text.ts';
 
 const POLL_MS = 500;
 const SHARDS_JOIN_MS = 60_000;
@@ -80,9 +80,8 @@ export async function changeCluster(request: ClusterRequest, parts: StatusParts)
   await order(cluster, nodes.joining, changes, parts);
   if (!request.waits) return;
   await untilBalanced(cluster, parts);
-  if (planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...changes])).slots > 0) {
+  if (await isUndone(cluster, changes, nodes.drained))
     throw new Error('the change was cancelled or overridden while the slots were moving');
-  }
   if (!request.removes) return;
   if (staying.length === 0) cluster.contacts = request.adding;
   for (const node of nodes.replaced) await forget(cluster, node);
@@ -180,6 +179,20 @@ async function untilBalanced(cluster: ClusterClient, parts: StatusParts): Promis
     display.end();
   }
   parts.print('the cluster is balanced');
+}
+
+/** A plan also counts the slots of a gathering, which may begin as soon as the cluster is balanced. */
+async function isUndone(
+  cluster: ClusterClient,
+  changes: readonly string[],
+  drained: readonly ClusterMember[],
+): Promise<boolean> {
+  const wanted = planIn(await cluster.call(['KV.REBALANCE', 'PLAN', ...changes]));
+  if (wanted.slots === 0) return false;
+  if (layoutOf(wanted) !== layoutOf(planIn(await cluster.call(['KV.REBALANCE', 'PLAN'])))) return true;
+  // A plan does not show the weights of single shards.
+  const storing = mapsIn(await cluster.call(['KV.MEMBERS'])).filter((fields) => Number(fields.get('weight')) > 0);
+  return storing.some((fields) => drained.some(({ id }) => id === fields.get('id')));
 }
 
 /**

@@ -15,6 +15,7 @@ const LINE_INTERVAL_MS = 5_000;
 
 export interface RebalancePlan {
   readonly replicas: number;
+  readonly scatterWidth: number;
   readonly slots: number;
   readonly bytes: number;
   readonly nodes: readonly ReadonlyMap<string, string>[];
@@ -41,7 +42,14 @@ export function fieldIn(map: Answer, name: string): Answer {
 export function planIn(reply: Answer): RebalancePlan {
   const number = (name: string): number => Number(fieldIn(reply, name));
   const nodes = mapsIn(fieldIn(reply, 'nodes'));
-  return { replicas: number('replicas'), slots: number('slots'), bytes: number('bytes'), nodes };
+  const [replicas, scatterWidth] = [number('replicas'), number('scatter-width')];
+  return { replicas, scatterWidth, slots: number('slots'), bytes: number('bytes'), nodes };
+}
+
+/** Returns what an operator can set of a plan, as text to compare. */
+export function layoutOf({ replicas, scatterWidth, nodes }: RebalancePlan): string {
+  const settings = nodes.map((node) => ['address', 'weight', 'rack'].map((name) => node.get(name)));
+  return JSON.stringify([replicas, scatterWidth, settings]);
 }
 
 export function statusIn(reply: Answer): RebalanceStatus {
