@@ -123,11 +123,14 @@ export class Application {
   }
 
   private excuseFor(word: string, { host, soundMs }: Exchange): string | undefined {
-    const { timeline, hosts } = this.site;
+    const { timeline, hosts, withdrawn } = this.site;
     if (timeline.wasDisturbed(soundMs, OUTAGES)) return 'during faults';
     // As in Redis, scripts are not stored, and the client loads them again.
     if (word === 'NOSCRIPT') return 'at a new process';
-    const isRemoved = hosts.every((each) => each.host !== host);
-    return isRemoved && ['disconnected', 'CLUSTERDOWN'].includes(word) ? 'at a removed machine' : undefined;
+    const removed = withdrawn.findLast((each) => each.host === host);
+    if (removed === undefined || hosts.includes(removed)) return undefined;
+    // It loses its connections to the members a moment before it learns that they have forgotten it.
+    const isCutOff = removed.isLeaving && ['NOQUORUM', 'UNCERTAIN'].includes(word);
+    return isCutOff || ['disconnected', 'CLUSTERDOWN'].includes(word) ? 'at a removed machine' : undefined;
   }
 }

@@ -52,6 +52,8 @@ export class Host {
   main: string | undefined;
   shards: number | undefined;
   nodeFlags: readonly string[] = [];
+  /** Whether it has been drained, and the members are about to cut it off. */
+  isLeaving = false;
   private readonly options: HostOptions;
   private server: ServerProcess | undefined;
   private stuttering: NodeJS.Timeout | undefined;
@@ -184,6 +186,7 @@ export class Host {
     const { timeline } = this.options;
     timeline.append(this.name, line);
     if (line.includes('gathering slots that')) timeline.count('gatherings');
+    if (line.includes('about to be removed from its cluster')) this.isLeaving = true;
     if (!isErrorLine(line)) return;
     if (performance.now() < this.fullUntilMs && DISK_ERRORS.test(line))
       timeline.count('logged errors with an explanation');

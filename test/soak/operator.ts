@@ -165,7 +165,7 @@ export class Operator {
 
   /** Takes a machine away from the clients and from further faults. */
   private withdraw(host: Host): void {
-    this.site.hosts.splice(this.site.hosts.indexOf(host), 1);
+    this.site.withdrawn.push(...this.site.hosts.splice(this.site.hosts.indexOf(host), 1));
   }
 
   private async remove(random: Prng, ...words: readonly string[]): Promise<void> {

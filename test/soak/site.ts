@@ -36,6 +36,8 @@ export class Site {
   readonly directory = tmpdir();
   /** The machines that clients use. */
   readonly hosts: Host[] = [];
+  /** Those that were ever taken out of `hosts`. */
+  readonly withdrawn: Host[] = [];
   readonly timeline: Timeline;
   readonly main: string;
   /** The options with which a tool logs in. */
