@@ -65,6 +65,7 @@ export class RawClient {
   /** What is not decoded yet; looked at again when `missing` more bytes are there, so long replies cost no square. */
   private unread: Buffer[] = [];
   private missing = 0;
+  private incomplete: Incomplete | undefined;
 
   /** Use `RawClient.connect`. */
   constructor(socket: Socket, bulk: BulkForm) {
@@ -170,7 +171,8 @@ export class RawClient {
     let at = 0;
     try {
       for (;;) {
-        const decoded = decodeReply(bytes, at, this.bulk);
+        const decoded = decodeReply(bytes, at, this.bulk, this.incomplete);
+        this.incomplete = decoded instanceof Incomplete ? decoded : undefined;
         if (decoded instanceof Incomplete) {
           this.missing = decoded.missing;
           break;

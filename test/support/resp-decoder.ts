@@ -91,18 +91,31 @@ export interface Decoded {
 /** Not all of the value is there: at least so many bytes more are needed. */
 export class Incomplete {
   readonly missing: number;
-  constructor(missing: number) {
+  readonly begun: Begun;
+  constructor(missing: number, begun: Begun) {
     this.missing = missing;
+    this.begun = begun;
   }
 }
 
-/** The value at `at`. Throws when the bytes are no reply. */
-export function decodeReply(bytes: Buffer, at: number, bulk: BulkForm = 'text'): Decoded | Incomplete {
-  const reader = new Reader(bytes, at, bulk);
+/** The complete elements of unfinished aggregates and their end, by where they begin. Offsets count from the start of the reply. */
+type Begun = Map<number, { readonly values: RespValue[]; readonly end: number }>;
+
+/**
+ * The value at `at`. Throws when the bytes are no reply. With the `earlier` result for the same reply, the elements that were
+ * complete then are not decoded again.
+ */
+export function decodeReply(
+  bytes: Buffer,
+  at: number,
+  bulk: BulkForm = 'text',
+  earlier?: Incomplete,
+): Decoded | Incomplete {
+  const reader = new Reader(bytes, at, bulk, earlier?.begun);
   try {
     return { value: reader.value(), end: reader.at };
   } catch (error) {
-    if (error instanceof EndOfBytes) return new Incomplete(error.missing);
+    if (error instanceof EndOfBytes) return new Incomplete(error.missing, reader.begun ?? new Map());
     throw error;
   }
 }
@@ -117,13 +130,16 @@ class EndOfBytes extends Error {
 
 class Reader {
   at: number;
+  begun: Begun | undefined;
+  private readonly start: number;
   private readonly bytes: Buffer;
   private readonly bulk: BulkForm;
 
-  constructor(bytes: Buffer, at: number, bulk: BulkForm) {
+  constructor(bytes: Buffer, at: number, bulk: BulkForm, begun: Begun | undefined) {
     this.bytes = bytes;
-    this.at = at;
+    this.at = this.start = at;
     this.bulk = bulk;
+    this.begun = begun;
   }
 
   value(): RespValue {
@@ -169,15 +185,23 @@ class Reader {
   }
 
   private values(length: number): RespValue[] {
-    const values: RespValue[] = [];
-    for (let i = 0; i < length; i++) values.push(this.value());
+    const first = this.at - this.start;
+    const begun = this.begun?.get(first);
+    const values = begun?.values ?? [];
+    let end = begun?.end ?? first;
+    this.at = this.start + end;
+    try {
+      for (; values.length < length; end = this.at - this.start) values.push(this.value());
+    } catch (error) {
+      (this.begun ??= new Map()).set(first, { values, end });
+      throw error;
+    }
     return values;
   }
 
   private pairs(length: number): [RespValue, RespValue][] {
-    const pairs: [RespValue, RespValue][] = [];
-    for (let i = 0; i < length; i++) pairs.push([this.value(), this.value()]);
-    return pairs;
+    const values = this.values(2 * length);
+    return Array.from({ length }, (_, i) => [values[2 * i] as RespValue, values[2 * i + 1] as RespValue]);
   }
 
   private bulkString(line: string): string | Buffer {
