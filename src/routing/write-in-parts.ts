@@ -40,6 +40,12 @@ export const NO_UPLOADS: ReadonlyMap<RowName, Upload> = new Map();
 const MAX_PATIENT_ATTEMPTS = 3;
 
 /**
+ * Nor do the parts of later fetches of one row. If another transaction has broken the lock and replaced the value, each fetch
+ * brings a version that this one cannot use.
+ */
+const MAX_PATIENT_FETCHES = 10;
+
+/**
  * How long a transaction waits for its lock to reach this node's own replica. One that has just restarted, or has missed a
  * lease's entry, may not get it for seconds, while the key stays locked for the clients of all nodes.
  */
@@ -57,6 +63,8 @@ export class WriteInParts implements InParts, OwnWrite {
   private readonly copied = new Set<RowName>();
   /** When the present attempt first lacked each row. */
   private readonly lackedMs = new Map<RowName, number>();
+  /** How many fetches of each row have brought parts in the present attempt. */
+  private readonly fetches = new Map<RowName, number>();
   private readonly deps: TransferDeps;
   private readonly lockedAt: ReadonlyMap<RowName, Version>;
 
@@ -84,6 +92,7 @@ export class WriteInParts implements InParts, OwnWrite {
     this.long = undefined;
     this.slots.clear();
     this.lackedMs.clear();
+    this.fetches.clear();
     this.deps.running.end(this, hasFailed);
   }
 
@@ -114,7 +123,12 @@ export class WriteInParts implements InParts, OwnWrite {
     const sinceMs = this.lackedMs.get(row) ?? nowMs;
     this.lackedMs.set(row, sinceMs);
     const version = this.lockedAt.get(row) as Version;
-    if (await this.deps.fetch(row, version, this.noteProgress, nowMs - sinceMs >= OWN_REPLICA_MS)) this.copied.add(row);
+    const earlier = this.fetches.get(row) ?? 0;
+    const onPart = (): void => {
+      this.fetches.set(row, earlier + 1);
+      if (earlier < MAX_PATIENT_FETCHES) this.noteProgress();
+    };
+    if (await this.deps.fetch(row, version, onPart, nowMs - sinceMs >= OWN_REPLICA_MS)) this.copied.add(row);
   }
 
   async upload(writes: Writes, { id }: RowLock): Promise<Writes | undefined> {
