@@ -174,7 +174,7 @@ export class Engine implements Store {
         this.isFull = this.#space.isFull;
         wal.keepLittle(this.isFull);
         if (!this.#space.isExhausted) this.#flusher.retry();
-        if (this.isFull && !wasFull) this.retention.makeRoom();
+        if (this.isFull && !wasFull) void this.retention.makeRoom(() => this.isFull);
         this.#weigh();
         if (this.isFull !== wasFull) this.onFullChange.emit();
       },
@@ -709,6 +709,7 @@ export class Engine implements Store {
     this.#space.close();
     this.#deadSpace.close();
     this.#idleSort.close();
+    this.retention.close();
     this.refusal = CLOSING;
     try {
       await this.#flushForClose();

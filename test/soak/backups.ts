@@ -109,7 +109,7 @@ export class Backups {
     this.unbrokenSinceMs = Date.now();
   }
 
-  private archived(atMs: number): Promise<void> {
+  archived(atMs: number): Promise<void> {
     const { site } = this;
     return until(
       'the archive has caught up',

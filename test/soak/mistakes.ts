@@ -60,6 +60,8 @@ export class Mistakes {
       for (const host of hosts) host.narrowDisk();
       await this.isNamed(hosts, '@ refuses writes: its disk is full|the disk of @ is nearly full');
       for (const host of hosts) host.freeDisk();
+      // A gap shows only once the archive has a later moment.
+      await this.backups.archived(Date.now());
       await site.healed();
     });
   }

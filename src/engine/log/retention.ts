@@ -3,13 +3,14 @@
  * flushed, so the part that the reader has not released by then is saved as `retained-wal/<number>-<first offset>`.
  *
  * Invariants: only fsynced bytes are read, so a crash never takes back what the reader has seen. Retention never fails a
- * write or a flush: at a limit or after an error it drops files, and the reader finds its position gone.
+ * write or a flush of an open store: at a limit or after an error it drops files, and the reader finds its position gone.
  */
 
-import { type Disk, DiskError, type Log, removeTree } from '../../env/env.ts';
+import { type Disk, DiskError, type Log, removeTree, sleep, type Timers } from '../../env/env.ts';
 import { sum } from '../../util/arrays.ts';
 import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
 import { must } from '../../util/assert.ts';
+import { EngineError } from '../engine-error.ts';
 import { type Arena, FILE_HEADER_BYTES } from './arena.ts';
 import type { WalFile } from './wal.ts';
 
@@ -59,6 +60,7 @@ interface Extent {
 export interface RetentionOptions {
   readonly disk: Disk;
   readonly log: Log;
+  readonly timers: Timers;
   readonly directory: string;
   readonly reserveBytes: number;
   readonly values: {
@@ -69,11 +71,15 @@ export interface RetentionOptions {
   live(): readonly WalFile[];
 }
 
-/**
- * An archiver that keeps up lacks only the last second at a flush. So much is saved on a full disk too, up to this part of
- * the reserve, because the deletions that follow are what an operator may want to take back.
- */
+/** This part of the reserve is saved on a full disk too, so that the frequent small flushes there do not wait. */
 const TAIL_PART = 1 / 16;
+
+/**
+ * A disk without room waits so long for the reader before it drops anything. An archiver that keeps up needs a second or
+ * two, and the writes that fill a disk, or the deletions that follow, are what an operator may want to take back.
+ */
+const GRACE_MS = 5_000;
+const POLL_MS = 100;
 
 export class WalRetention {
   isOn: boolean;
@@ -83,6 +89,7 @@ export class WalRetention {
   /** By the number of the WAL. */
   readonly #saved = new Map<number, Extent>();
   #released = { wal: 0, checksumAt: 0 };
+  #isClosed = false;
 
   constructor(options: RetentionOptions) {
     this.#options = options;
@@ -139,28 +146,32 @@ export class WalRetention {
     this.#tolerating(() => removeTree(this.#options.disk, this.#directory));
   }
 
-  /** Called when the disk has become full. */
-  makeRoom(): void {
-    const bytes = this.savedBytes;
-    if (bytes > this.#tailBytes) this.#giveUp({ bytes });
+  close(): void {
+    this.#isClosed = true;
   }
 
-  /** Must be awaited before the memtable of this arena is flushed. */
+  /** Called when the disk has become full. Never rejects. */
+  async makeRoom(isFull: () => boolean): Promise<void> {
+    const mayKeep = (): boolean => !isFull() || this.savedBytes <= this.#tailBytes;
+    if (!(await this.#awaitReader(mayKeep)) && !this.#isClosed) this.#giveUp(this.savedBytes);
+  }
+
+  /** Must be awaited before the memtable of this arena is flushed. Rejects if the store closes before there is room. */
   async save(arena: Arena): Promise<void> {
     const { number: wal, end } = arena;
-    if (wal < this.#released.wal) return;
-    const start = wal === this.#released.wal ? Math.min(end, this.#released.checksumAt) : 0;
+    const unread = (): number => (this.isOn ? this.#unreadBytes(arena) : 0);
+    if (unread() === 0) return;
     // An attempt before a crash may have saved a tail that the WAL has lost.
     this.#drop(wal);
-    const { disk, directory, reserveBytes } = this.#options;
     try {
-      const freeBytes = disk.freeBytes(directory);
-      const tailRoom = Math.min(this.#tailBytes - this.savedBytes, freeBytes / 2);
-      const room = Math.min(this.maxBytes - this.savedBytes, Math.max(freeBytes - 2 * reserveBytes, tailRoom));
-      if (end - start > room) {
-        this.#giveUp({ bytes: end - start, freeBytes });
+      const isAllowed = this.savedBytes + unread() <= this.maxBytes;
+      if (!isAllowed || !(await this.#awaitReader(() => unread() <= this.#roomBytes))) {
+        if (this.#isClosed && isAllowed) throw new EngineError('closed', 'the store was closed');
+        this.#giveUp(unread());
         return;
       }
+      const start = end - unread();
+      if (start === end) return;
       await this.#write(this.#pathOf(wal, start), arena.bytes.subarray(start, end));
       this.#saved.set(wal, { start, end, isComplete: true });
     } catch (error) {
@@ -169,6 +180,27 @@ export class WalRetention {
       this.#dropAll();
     }
     if (!this.isOn) this.#dropAll();
+  }
+
+  #unreadBytes({ number: wal, end }: Arena): number {
+    if (wal < this.#released.wal) return 0;
+    return wal === this.#released.wal ? Math.max(0, end - this.#released.checksumAt) : end;
+  }
+
+  /** How much more the disk can save. Throws a `DiskError`. */
+  get #roomBytes(): number {
+    const { disk, directory, reserveBytes } = this.#options;
+    const freeBytes = disk.freeBytes(directory);
+    return Math.max(0, freeBytes - 2 * reserveBytes, Math.min(this.#tailBytes - this.savedBytes, freeBytes / 2));
+  }
+
+  /** Resolves to false if the condition does not hold in time, or the store closes first. */
+  async #awaitReader(holds: () => boolean): Promise<boolean> {
+    for (let waitedMs = 0; !holds(); waitedMs += POLL_MS) {
+      if (waitedMs >= GRACE_MS || this.#isClosed) return false;
+      await sleep(this.#options.timers, POLL_MS);
+    }
+    return true;
   }
 
   /** Retains the WAL from this position on, in addition to what is retained already. */
@@ -240,9 +272,9 @@ export class WalRetention {
     }
   }
 
-  #giveUp(sizes: { readonly bytes: number; readonly freeBytes?: number }): void {
+  #giveUp(bytes: number): void {
     const message = 'dropped WAL that is not archived yet: it exceeds archive-max-size, or the disk is nearly full';
-    this.#options.log.error(message, { event: 'backup', ...sizes });
+    this.#options.log.error(message, { event: 'backup', bytes });
     this.#dropAll();
     // The reader has lost its position, so later files are of no use until it has a new one.
     this.#released = { wal: Infinity, checksumAt: 0 };

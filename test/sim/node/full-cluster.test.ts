@@ -9,7 +9,7 @@ import { engineOf } from './inside-repair.ts';
 import { longScenario, scenario } from './scenario.ts';
 import { Stage } from './stage.ts';
 
-expectLogErrors(/a compaction failed; will retry.*(?:ENOSPC|no space)|dropped WAL that is not archived yet/);
+expectLogErrors(/a compaction failed; will retry.*(?:ENOSPC|no space)/);
 
 const MB = 2 ** 20;
 /** With smaller memtables, the manifest and the spare WAL would take most of the reserve. */
@@ -203,36 +203,3 @@ scenario('a node knows how fast its disk fills', async (seed) => {
   await disks.stage.loop.advance(70_000);
   assert.ok((await rate()) < 1_000);
 });
-
-scenario('a full disk keeps the end of the WAL for an archiver that is a moment behind', async (seed) => {
-  const disks = await Disks.open(seed, [8]);
-  const engine = engineOf(must(disks.stage.machines[0], 'a machine'));
-  await disks.stage.loop.settle(engine.retention.turn(true));
-  await disks.leave(RESERVE_BYTES / 2);
-  assert.equal(await disks.stage.ask(0, 'DEL', 'kept'), ':1');
-  await disks.stage.loop.settle(engine.flush());
-  assert.ok(engine.retention.savedBytes > 0);
-  assert.deepEqual(disks.stage.violations, []);
-});
-
-for (const [bytes, isKept] of [
-  [10_000, true],
-  [1_000_000, false],
-] as const) {
-  scenario(`a disk that fills ${isKept ? 'keeps' : 'drops'} ${bytes} bytes of retained WAL`, async (seed) => {
-    const disks = await Disks.open(seed, [20]);
-    const { stage } = disks;
-    const engine = engineOf(must(stage.machines[0], 'a machine'));
-    await stage.loop.settle(engine.retention.turn(true));
-    assert.equal(await stage.ask(0, 'SET', 'late', disks.value(bytes)), '+OK');
-    await stage.loop.settle(engine.flush());
-    assert.ok(engine.retention.savedBytes > bytes / 2);
-    await disks.leave(RESERVE_BYTES / 2);
-    assert.ok(disks.isFull(0));
-    assert.equal(engine.retention.savedBytes > bytes / 2, isKept);
-    assert.equal(
-      stage.events.some((line) => line.includes('dropped WAL')),
-      !isKept,
-    );
-  });
-}
