@@ -164,11 +164,12 @@ void test('a write that is still waiting when the replica closes is not stored',
     const before = store.writeCount;
     Object.assign(store, { writeDelayMs: 1 });
     const [version, next] = [ballot(1), ballot(2)];
-    replica.ask({ kind: 'accept', row: ROW, ballot: version, value: stringState('v', version), next }, 1_000, () => {});
+    const request = { kind: 'accept', row: ROW, ballot: version, value: stringState('v', version), next } as const;
+    const answered = new Promise((resolve) => replica.ask(request, 1_000, resolve));
     assert.equal(store.writeCount, before, 'the write waits');
     Object.assign(store, { writeDelayMs: 0 });
     if (closes) await replica.close();
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await (closes ? new Promise((resolve) => setTimeout(resolve, 20)) : answered);
     assert.equal(store.writeCount > before, !closes);
   }
 });
