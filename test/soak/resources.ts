@@ -47,7 +47,6 @@ export class Resources {
     const types = join(site.timeline.directory, 'heap.log');
     const probe = new URL(`heap-probe.js?file=${this.heapFile}&types=${types}`, import.meta.url);
     site.veteran.nodeFlags = [
-      '--expose-gc',
       '--import',
       probe.href,
       '--heapsnapshot-signal=SIGUSR2',
