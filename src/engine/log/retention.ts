@@ -6,6 +6,7 @@
  * write or a flush of an open store: at a limit or after an error it drops files, and the reader finds its position gone.
  */
 
+import { Lifetime } from '../../background/lifetime.ts';
 import { type Disk, DiskError, type Log, removeTree, sleep, type Timers } from '../../env/env.ts';
 import { sum } from '../../util/arrays.ts';
 import { EMPTY, textOf, utf8 } from '../../util/bytes.ts';
@@ -89,7 +90,7 @@ export class WalRetention {
   /** By the number of the WAL. */
   readonly #saved = new Map<number, Extent>();
   #released = { wal: 0, checksumAt: 0 };
-  #isClosed = false;
+  readonly #life = new Lifetime();
 
   constructor(options: RetentionOptions) {
     this.#options = options;
@@ -147,13 +148,13 @@ export class WalRetention {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#life.end();
   }
 
   /** Called when the disk has become full. Never rejects. */
   async makeRoom(isFull: () => boolean): Promise<void> {
     const mayKeep = (): boolean => !isFull() || this.savedBytes <= this.#tailBytes;
-    if (!(await this.#awaitReader(mayKeep)) && !this.#isClosed) this.#giveUp(this.savedBytes);
+    if (!(await this.#awaitReader(mayKeep)) && !this.#life.isOver) this.#giveUp(this.savedBytes);
   }
 
   /** Must be awaited before the memtable of this arena is flushed. Rejects if the store closes before there is room. */
@@ -166,7 +167,7 @@ export class WalRetention {
     try {
       const isAllowed = this.savedBytes + unread() <= this.maxBytes;
       if (!isAllowed || !(await this.#awaitReader(() => unread() <= this.#roomBytes))) {
-        if (this.#isClosed && isAllowed) throw new EngineError('closed', 'the store was closed');
+        if (this.#life.isOver && isAllowed) throw new EngineError('closed', 'the store was closed');
         this.#giveUp(unread());
         return;
       }
@@ -197,7 +198,7 @@ export class WalRetention {
   /** Resolves to false if the condition does not hold in time, or the store closes first. */
   async #awaitReader(holds: () => boolean): Promise<boolean> {
     for (let waitedMs = 0; !holds(); waitedMs += POLL_MS) {
-      if (waitedMs >= GRACE_MS || this.#isClosed) return false;
+      if (waitedMs >= GRACE_MS || this.#life.isOver) return false;
       await sleep(this.#options.timers, POLL_MS);
     }
     return true;
