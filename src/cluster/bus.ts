@@ -364,6 +364,11 @@ export class Bus {
     return this.capabilitiesOf(name) ?? peer?.formerCapabilities ?? contact?.last?.capabilities ?? contact?.gossiped;
   }
 
+  /** Returns the cluster that a peer has named last, or undefined if it has none. */
+  clusterIdOf(name: NodeName): string | undefined {
+    return this.peers.get(name)?.clusterId;
+  }
+
   /** Whether this process has ever been connected to the member. */
   hasMet(name: NodeName): boolean {
     return this.peers.get(name)?.wasUp === true || this.contacts.all.get(name)?.last?.instance !== undefined;

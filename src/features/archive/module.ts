@@ -22,7 +22,7 @@ export const archiveModule = defineModule({
     };
     limit(config.get('archive-max-size'));
     config.onChange('archive-max-size', limit);
-    peers.hear(CUT, (heard) => recorder.hear(heard));
+    peers.hear(CUT, (heard, from) => recorder.hear(heard, from));
     const lagSeconds = (): number =>
       recorder.isOn ? Math.max(0, env.clock.wallMs() - (seat.window.toMs || recorder.registration.sinceMs)) / 1000 : 0;
     const lag = new NodeLag(env.clock, retention);

@@ -7,6 +7,7 @@
 
 import { notice } from '../../cluster/rpc.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
+import type { NodeName } from '../../cluster/swim-message.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { wire } from '../../util/wire.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -33,6 +34,11 @@ const REGISTRATION = 'archive';
 /** A node that marks its WAL stops raising its clock ceiling about this far beyond its last mark. */
 const CEILING_LEAD_MS = IDLE_MS + 2 * CEILING_STEP_MS;
 
+interface Cut {
+  readonly archive: number;
+  readonly cut: number;
+}
+
 interface Registration {
   readonly archive: number;
   /** 0 once it has been stopped. */
@@ -50,6 +56,8 @@ export class Recorder {
   private cut = 0;
   /** The archive whose cuts this node passes on, or 0. */
   private heardArchive = 0;
+  /** What each peer has said last, while this node has no cluster. */
+  private readonly heardBeforeJoin = new Map<NodeName, Cut>();
   private markedCut = 0;
   private markedTopology: Topology | undefined = undefined;
   private hasNewSettings = true;
@@ -64,8 +72,7 @@ export class Recorder {
     this.mayHaveLostWrites = kernel.cluster?.boot.mayHaveLostWrites === true;
     const stored = kernel.engine.getValue(REGISTRATION);
     if (stored !== undefined) this.registration = JSON.parse(textOf(stored)) as Registration;
-    // A node that was a cluster of its own has heard of the archive while it still had slots.
-    kernel.cluster?.keeper.onTopology(() => this.registerIfNew());
+    kernel.cluster?.keeper.onTopology((topology) => this.hearMembers(topology));
   }
 
   get isOn(): boolean {
@@ -86,7 +93,7 @@ export class Recorder {
     if (!engine.retention.isOn) await engine.retention.turn(true);
     const last = await readNow(engine, CUT_KEY);
     const cut = last === undefined ? 0 : CUT_MARK.decode(last).cut;
-    this.hear({ archive: registration.archive, cut });
+    this.advance({ archive: registration.archive, cut });
     if (this.mayHaveUnmarkedWrites(cut)) {
       env.log.warn(
         'an earlier release or a repair has changed the data, so the archive needs a new base of this node',
@@ -124,12 +131,16 @@ export class Recorder {
     env.log.info('stopped retaining the WAL for an archive', { event: 'backup' });
   }
 
-  /** A node that the archiver has not reached yet passes cuts on too. */
-  hear({ archive, cut }: { readonly archive: number; readonly cut: number }): void {
-    const isStopped = !this.isOn && archive === this.registration.archive;
-    if (cut <= this.cut || isStopped || cut * CUT_MS > this.kernel.env.clock.wallMs() + MAX_SKEW_MS) return;
-    this.moveTo(cut, this.isOn ? this.registration.archive : archive);
-    this.registerIfNew();
+  /**
+   * Members of any cluster may call a node that has none. If it registered their archive and then joined another cluster,
+   * it would keep its WAL for an archiver that never comes.
+   */
+  hear(heard: Cut, from: NodeName): void {
+    const { keeper, bus } = this.kernel.cluster ?? {};
+    const own = keeper?.clusterId;
+    if (own === undefined) this.heardBeforeJoin.set(from, heard);
+    // The bus drops the notices of other clusters only from the end of the tick in which this node has joined.
+    else if ((bus?.clusterIdOf(from) ?? own) === own && this.advance(heard)) this.registerIfNew();
   }
 
   /** Writes a mark with the settings, from which a reader can begin, and returns its cut. Throws `EngineError`. */
@@ -148,9 +159,26 @@ export class Recorder {
     }
   }
 
+  /** Returns whether the cut is new. A node that the archiver has not reached yet passes cuts on too. */
+  private advance({ archive, cut }: Cut): boolean {
+    const isStopped = !this.isOn && archive === this.registration.archive;
+    if (cut <= this.cut || isStopped || cut * CUT_MS > this.kernel.env.clock.wallMs() + MAX_SKEW_MS) return false;
+    this.moveTo(cut, this.isOn ? this.registration.archive : archive);
+    return true;
+  }
+
+  /** A node that has just joined is empty, even if it has the slots of a member that it replaces. */
+  private hearMembers({ members }: Topology): void {
+    const heard = members.flatMap(({ identity }) => this.heardBeforeJoin.get(identity) ?? []);
+    this.heardBeforeJoin.clear();
+    for (const each of heard) this.advance(each);
+    this.registerIfNew(heard.length > 0);
+  }
+
   /** A new node does not wait for the archiver, so that its slots have no gap. */
-  private registerIfNew(): void {
-    if (this.isOn || [0, this.registration.archive].includes(this.heardArchive) || this.hasSlots) return;
+  private registerIfNew(hasJustJoined = false): void {
+    if (this.isOn || [0, this.registration.archive].includes(this.heardArchive)) return;
+    if (!hasJustJoined && this.hasSlots) return;
     this.register(this.heardArchive, true).catch((error: unknown) =>
       this.kernel.env.log.error('failed to store the registration of an archive', { cause: String(error) }),
     );

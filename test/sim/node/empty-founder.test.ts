@@ -1,6 +1,7 @@
 /** A founder that starts on an empty disk must not serve a second cluster beside the one that it belonged to. */
 
 import assert from 'node:assert/strict';
+import { archiveModule } from '../../../src/features/archive/module.ts';
 import { must } from '../../../src/util/assert.ts';
 import { idAt, isReady, LONG_ENOUGH_MS, topologyAt, until, untilLogged, untilWhole, wipe } from './healing-scene.ts';
 import { RebalanceScene } from './rebalance-scene.ts';
@@ -34,6 +35,16 @@ async function restart(scene: RebalanceScene): Promise<void> {
 async function untilRefusing(scene: RebalanceScene, index: number, reason: RegExp): Promise<void> {
   await until(scene, `it says ${reason}`, () => reason.test(scene.machine(index).node?.whyNotReady() ?? ''));
   assert.match(String(await scene.stage.ask(index, 'GET', 'balance')), /^-CLUSTERDOWN .*To repair this/);
+}
+
+async function startArchive({ stage }: RebalanceScene, index: number): Promise<void> {
+  assert.equal(await stage.ask(index, 'KV.ARCHIVE', 'START', '7', 'archiver'), ':0');
+  assert.equal(await stage.ask(index, 'INCR', 'balance'), ':101');
+}
+
+/** Returns the machines that keep their WAL for an archive. */
+function retaining(scene: RebalanceScene): number[] {
+  return THREE.filter((index) => scene.machine(index).node?.modules.partsOf(archiveModule)?.recorder.isOn);
 }
 
 scenario('an empty founder joins its former cluster, and replaces its former self', async (seed) => {
@@ -109,4 +120,30 @@ scenario('a second empty node that has joined the founder stops serving too', as
   scene.machine(2).resume();
   await untilRefusing(scene, 0, /other nodes have joined it/);
   await untilRefusing(scene, 1, /has founded this cluster with an empty dir/);
+});
+
+scenario('a node that joins an empty founder keeps no WAL for the archive of its former cluster', async (seed) => {
+  const scene = await open(seed);
+  await startArchive(scene, 2);
+  scene.machine(1).args = argumentsOf({ ...SETTING, index: 1, seeds: [machineName(0)] });
+  scene.machine(0).end('killed');
+  wipe(scene, 1);
+  // The remaining member calls it while it waits for the founder.
+  await scene.stage.loop.advance(3_000);
+  scene.machine(2).pause();
+  scene.machine(0).loseDisk();
+  scene.machine(0).start();
+  await scene.join([0, 1], 2);
+  await scene.stage.loop.advance(1_000);
+  assert.deepEqual(retaining(scene), [2]);
+});
+
+scenario('an empty founder keeps its WAL for the archive as soon as it has joined its former cluster', async (seed) => {
+  const scene = await open(seed);
+  await startArchive(scene, 2);
+  const { clusterId } = topologyAt(scene, 1);
+  wipe(scene, 0);
+  const keeper = () => scene.machine(0).node?.modules.partsOf(archiveModule)?.kernel.cluster?.keeper;
+  await until(scene, 'it has joined', () => keeper()?.clusterId === clusterId);
+  assert.deepEqual(retaining(scene), [0, 2]);
 });
