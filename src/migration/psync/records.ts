@@ -64,7 +64,7 @@ export class Records {
     this.watch();
   }
 
-  private get isRecording(): boolean {
+  get isRecording(): boolean {
     return hasFollowers(policiesOf(this.server));
   }
 
@@ -122,10 +122,14 @@ export class Records {
     if (this.hasJob || !hasFollowers(this.server.keyspace.linkedKeys.policies)) return;
     this.hasJob = true;
     this.jobs.job({ name: 'follower-records', isDetached: true, isTransient: isCommandFailure }, async ({ sleep }) => {
+      let expiredMs = 0;
       do {
         await sleep(CHECK_MS);
-        if ((await this.value.refresh()) && this.value.known?.every((record) => this.hasExpired(record)) === true)
-          await this.stopRecording();
+        const records = (await this.value.refresh()) ? this.value.known : undefined;
+        expiredMs = records?.every((record) => this.hasExpired(record)) === true ? expiredMs + CHECK_MS : 0;
+        // A step of the time makes the record of a connected follower look old, until its node renews it.
+        const mayBeConnected = records?.some(({ finalOffset }) => finalOffset === undefined) === true;
+        if (expiredMs > (mayBeConnected ? UNRENEWED_MS : 0)) await this.stopRecording();
       } while (this.isRecording);
       this.hasJob = false;
     });

@@ -153,6 +153,7 @@ export class Session {
     if (this.nowMs() - this.heard.atMs > config.get('repl-timeout') * 1000) this.end('it was silent for repl-timeout');
     else if (!mayReadAll(client, 'psync')) this.end('its user may no longer read all keys');
     else if (following.isOn) this.end('this server now follows a source itself');
+    else if (!this.deps.records.isRecording) this.end('the nodes no longer keep the changes for it');
     else if (client.connection.isOpen) await this.save({});
   }
 

@@ -1,6 +1,11 @@
-/** A follower beside dying transactions, a full disk and eviction. The combined runs have one too (changes-company.ts). */
+/**
+ * A follower beside dying transactions, a full disk, eviction and steps of the time. The combined runs have one too
+ * (changes-company.ts).
+ */
 
 import assert from 'node:assert/strict';
+import { changePolicies } from '../../../src/admin/level-commands.ts';
+import { withoutFollowers } from '../../../src/schema/policy.ts';
 import { must } from '../../../src/util/assert.ts';
 import { infoCounter } from '../../support/counters.ts';
 import { Prng } from '../prng.ts';
@@ -9,6 +14,8 @@ import { scenario } from './scenario.ts';
 import { machineName } from './setting.ts';
 import { SimFollower } from './sim-follower.ts';
 import { Stage } from './stage.ts';
+
+const DAY_MS = 86_400_000;
 
 /** Waits until the first node says that its follower has all writes so far. */
 async function untilConfirmed(stage: Stage): Promise<void> {
@@ -36,8 +43,8 @@ async function follow(stage: Stage, seed: number): Promise<SimFollower> {
   return follower;
 }
 
-async function finish(stage: Stage, follower: SimFollower): Promise<void> {
-  assert.equal(infoCounter(await stage.ask(0, 'INFO', 'stats'), 'sync_full'), 1);
+async function finish(stage: Stage, follower: SimFollower, copies = 1): Promise<void> {
+  assert.equal(infoCounter(await stage.ask(0, 'INFO', 'stats'), 'sync_full'), copies);
   assert.deepEqual([...(await stage.loop.settle(follower.finish([0]))), ...stage.violations], []);
 }
 
@@ -84,4 +91,28 @@ scenario('a follower loses the keys that are evicted', async (seed) => {
   await stage.loop.advance(3_000);
   assert.ok(Number((await stage.ask(0, 'DBSIZE'))?.slice(1)) < 150);
   await finish(stage, follower);
+});
+
+scenario('a follower goes on when all clocks step forward by more than repl-backlog-ttl', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const follower = await follow(stage, seed);
+  for (let steps = 1; steps <= 3; steps++) {
+    for (const { clock } of stage.machines) clock.jump(DAY_MS);
+    await stage.loop.advance(20_300);
+    assert.equal(await stage.ask(1, 'INCR', 'count'), `:${steps}`);
+    await untilConfirmed(stage);
+    assert.equal(await follower.get('count'), String(steps));
+  }
+  await finish(stage, follower);
+});
+
+scenario('a follower gets a new copy if the nodes stop keeping its changes', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  const follower = await follow(stage, seed);
+  const { server } = must(stage.machines[1]?.node, 'a node');
+  await stage.loop.settle(changePolicies(server, withoutFollowers));
+  assert.equal(await stage.ask(1, 'SET', 'key', 'later'), '+OK');
+  await untilConfirmed(stage);
+  assert.equal(await follower.get('key'), 'later');
+  await finish(stage, follower, 2);
 });
