@@ -17,6 +17,9 @@ export const OUTAGE_MS = 10_000;
 const PROBE_MS = 1_000;
 const ANSWER_MS = 3_000;
 
+/** The command asks each member, but a node hears by gossip that another has room again, and refuses writes until then. */
+const GOSSIP_MS = 1_000;
+
 /** What `kvorum status` must say about a machine, whose address takes the place of `@`. */
 const CAUSES = {
   'full disk': '@ refuses writes: its disk is full',
@@ -37,6 +40,7 @@ export class StatusWatch {
   private readonly host: Host;
   private readonly life: Life;
   private readonly mistakes = new Set<Mistake>();
+  private mendedUs = Number.NEGATIVE_INFINITY;
 
   constructor(world: StatusWatch['world']) {
     this.world = world;
@@ -52,7 +56,10 @@ export class StatusWatch {
   note(cause: Mistake['cause'], machine: Machine): () => void {
     const mistake = { cause, machine, sinceUs: this.world.loop.nowUs };
     this.mistakes.add(mistake);
-    return () => this.mistakes.delete(mistake);
+    return () => {
+      this.mistakes.delete(mistake);
+      this.mendedUs = this.world.loop.nowUs;
+    };
   }
 
   private async watch(machine: Machine): Promise<void> {
@@ -79,9 +86,11 @@ export class StatusWatch {
     const old = [...this.mistakes].filter(({ sinceUs }) => loop.nowUs - sinceUs >= 0.8 * OUTAGE_MS * 1000);
     const parts = { network: world.network.of(this.host, life), timers: life, clock: loop.clock };
     const login = { user: '', password: '' };
+    const askedUs = loop.nowUs;
     const facts = await askCluster(parts, { host: machine.name, port: CLIENT_PORT }, login).catch(() => undefined);
     // The command exits with 1 if the node does not answer. The outage may also have ended meanwhile.
     if (facts === undefined || !(await this.isRefused(machine)) || !world.isOpen()) return;
+    if (this.mistakes.size === 0 && this.mendedUs > askedUs - GOSSIP_MS * 1000) return;
     this.checks++;
     const problems = findingsOf(facts, loop.clock.wallMs()).flatMap(({ isProblem, what }) => (isProblem ? [what] : []));
     const text = problems.join('; ');
