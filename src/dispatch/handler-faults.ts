@@ -90,19 +90,25 @@ export function checkReply(reply: Reply, earlierBytes = 0): number {
   return bytes;
 }
 
+const NO_PARTS: readonly Reply[] = [];
+
 function bytesOf(reply: Reply): number {
   if (typeof reply !== 'object' || reply === null) return 0;
   if (reply instanceof Uint8Array) return reply.length;
-  if (Array.isArray(reply)) return bytesOfAll(reply as readonly Reply[]);
-  if (reply instanceof SetReply) return bytesOfAll(reply.members);
-  if (reply instanceof PairsReply) return bytesOfAll(reply.pairs);
-  if (reply instanceof MapReply || reply instanceof EntriesReply) return bytesOfAll(reply.entries);
-  return reply instanceof BulksReply ? reply.byteLength : 0;
+  if (reply instanceof BulksReply) return reply.byteLength;
+  const parts = partsOf(reply);
+  budget.step(parts.length);
+  let bytes = 0;
+  for (let i = 0; i < parts.length; i++) {
+    const part = parts[i] as Reply;
+    bytes += part instanceof Uint8Array ? part.length : bytesOf(part);
+  }
+  return bytes;
 }
 
-function bytesOfAll(replies: readonly Reply[]): number {
-  let bytes = 0;
-  for (const reply of replies) bytes += reply instanceof Uint8Array ? reply.length : bytesOf(reply);
-  budget.step(replies.length);
-  return bytes;
+function partsOf(reply: Reply): readonly Reply[] {
+  if (Array.isArray(reply)) return reply as readonly Reply[];
+  if (reply instanceof SetReply) return reply.members;
+  if (reply instanceof PairsReply) return reply.pairs;
+  return reply instanceof MapReply || reply instanceof EntriesReply ? reply.entries : NO_PARTS;
 }

@@ -1,6 +1,6 @@
 /**
  * Finds the elements of a list that equal a value. A script may search one list for each of its elements. So once the
- * searches of a view have together passed the length of the list, the next ones use the hashes of its stored values.
+ * searches of a view have together passed a part of the list, the next ones use the hashes of its stored values.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -11,6 +11,9 @@ import type { List, Match } from './list-row.ts';
 /** A walk is quicker than the hashes for an element that is so near, or for more than so many equal ones. */
 const NEAR_ELEMENTS = 32;
 const MAX_HASHED_MATCHES = 16;
+
+/** The hashes cost one walk. A script that has searched so much of a list usually goes on to search far more. */
+const PART_BEFORE_HASHES = 1 / 8;
 
 /** The elements to find: those equal to `value`, at most `most`, from the tail if `reverse`. */
 export interface ListSearch {
@@ -56,7 +59,7 @@ export function walkFor(list: List, search: ListSearch, reach = Infinity): Match
 const searched = new WeakMap<readonly StagedElement[], { passed: number; stored?: StoredHashes }>();
 
 export function usesHashes({ elements, length }: List): boolean {
-  return (searched.get(elements.staged)?.passed ?? 0) > length;
+  return (searched.get(elements.staged)?.passed ?? 0) > length * PART_BEFORE_HASHES;
 }
 
 /** Returns the matches in ascending order. Throws `Miss`. */
@@ -65,7 +68,7 @@ export function matchesIn(list: List, search: ListSearch): Match[] {
   if (staged.length === 0 || staged.length > list.length || dropped.length > 0) return walkFor(list, search).ascending;
   const before = searched.get(staged) ?? { passed: 0 };
   searched.set(staged, before);
-  if (before.passed > list.length) {
+  if (usesHashes(list)) {
     const near = walkFor(list, search, NEAR_ELEMENTS).ascending;
     const found = near.length === search.most ? near : (before.stored ??= new StoredHashes(list)).find(list, search);
     if (found !== undefined) return found;
