@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Answer } from '../../src/tools/ask-server.ts';
-import { takeMoment } from '../../src/tools/backup/moment.ts';
+import { flushInTurns, takeMoment } from '../../src/tools/backup/moment.ts';
+import { sum } from '../../src/util/arrays.ts';
 
 /** Answers of a node that is still, unless a word has others: each is given once, in order. */
 class FakeNode {
@@ -39,6 +41,23 @@ const parts = {
   clock: { wallMs: () => 1_234 },
   print: () => undefined,
 };
+
+void test('every node flushes beforehand, but never more than half at once, and in at most three turns', async () => {
+  for (const count of [3, 4, 5, 7, 100]) {
+    const turns: number[] = [];
+    let flushing = 0;
+    const callDisk = async (): Promise<Answer> => {
+      if (flushing++ === 0) turns.push(0);
+      turns[turns.length - 1] = flushing;
+      await nextTick();
+      flushing--;
+      return 'OK';
+    };
+    await flushInTurns(Array.from({ length: count }, () => ({ callDisk })));
+    assert.equal(sum(turns), count);
+    assert.ok(turns.length <= 3 && turns.every((size) => 2 * size <= count), `${count} nodes: ${turns.join(', ')}`);
+  }
+});
 
 void test('no node goes on before all have taken', async () => {
   const nodes = [new FakeNode('a'), new FakeNode('b', { RELEASE: [9_000] })];

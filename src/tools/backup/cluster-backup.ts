@@ -17,7 +17,7 @@ import { fieldsIn, type Member, membersIn, numberIn } from '../status/node-facts
 import { counted, type ToolParts } from '../tool.ts';
 import { type BackupList, backupNamesIn, bytesOfList, listFile, newBackupName, writeList } from './backup-list.ts';
 import { type CopiedNode, TableCopy } from './copy-tables.ts';
-import { letGo, type Taken, takeMoment } from './moment.ts';
+import { flushInTurns, letGo, type Taken, takeMoment } from './moment.ts';
 import { type ConnectionParts, NodeError, NodeConnection } from './node-connection.ts';
 import type { OpenPlace } from './open-place.ts';
 import { type BackupPlace, TABLES } from './place.ts';
@@ -63,6 +63,7 @@ export async function backupCluster(options: ClusterBackupOptions): Promise<void
   let keeping: Timer | undefined;
   try {
     parts.print(`${counted(connections.length, 'node')}: ${connections.map(({ address }) => address).join(', ')}`);
+    await flushInTurns(connections);
     await Promise.all(connections.map((connection) => awaitQuiet(connection, parts.timers)));
     const moment = await takeMoment(connections, parts);
     parts.print(`the backup's point in time is fixed; writes were paused for ${moment.heldMs.toFixed(1)} ms`);
@@ -249,9 +250,8 @@ async function refuseOlder(connection: NodeConnection): Promise<void> {
   }
 }
 
-/** Writes the memtable out, and waits until compaction has nothing urgent to do. */
+/** Waits until compaction has nothing urgent to do. */
 async function awaitQuiet(connection: NodeConnection, timers: Timers): Promise<void> {
-  await connection.callDisk('KV.BACKUP', 'FLUSH');
   for (let waitedMs = 0; waitedMs < QUIET_MS; waitedMs += QUIET_POLL_MS) {
     if (numberIn(fieldsIn(await connection.call('INFO', 'engine')), 'compaction_running') === 0) return;
     await sleep(timers, QUIET_POLL_MS);

@@ -24,6 +24,9 @@ const MAX_ATTEMPTS = 10;
 /** Clients catch up between two attempts. */
 const REST_MS = 500;
 
+/** With so many turns, quorums of the other nodes remain, and a large cluster takes no longer than a small one. */
+const FLUSH_TURNS = 3;
+
 /** A node, as far as it is asked here. */
 type Asked = Pick<NodeConnection, 'address' | 'call'>;
 
@@ -38,6 +41,16 @@ export interface Moment<L extends Asked = NodeConnection> {
   /** The longest time for which a node has held writes. */
   readonly heldMs: number;
   readonly taken: readonly Taken<L>[];
+}
+
+/**
+ * Writes the memtables out beforehand, so that little is left for the moment. A flush slows its node down. Quorums hide
+ * that from clients only while the other replicas are not flushing too.
+ */
+export async function flushInTurns(connections: readonly Pick<NodeConnection, 'callDisk'>[]): Promise<void> {
+  const size = Math.ceil(connections.length / FLUSH_TURNS);
+  for (let first = 0; first < connections.length; first += size)
+    await Promise.all(connections.slice(first, first + size).map((each) => each.callDisk('KV.BACKUP', 'FLUSH')));
 }
 
 /** `print`: for what the operator should know. Rejects if a node fails, or never is still. */
