@@ -8,6 +8,25 @@ import type { ChangeLog } from './log/change-log.ts';
  */
 const STEP = 1 / 16;
 
+const MAX_GRACE_MS = 60_000;
+
+/**
+ * Gives the time by which entries are judged: one that the node has seen a while ago. When the time steps forward, all
+ * entries look old at once, and a connected consumer needs that while to read them.
+ */
+export class SettledTime {
+  private settled = 0;
+  private seen: { readonly stamp: number; readonly atMs: number } | undefined = undefined;
+
+  /** `atMs` is the monotonic time at which the stamp is current. */
+  follow(stamp: number, atMs: number, retentionMs: number): number {
+    const { seen } = this;
+    if (seen !== undefined && atMs - seen.atMs < Math.min(MAX_GRACE_MS, retentionMs * STEP)) return this.settled;
+    this.seen = { stamp, atMs };
+    return (this.settled = seen?.stamp ?? 0);
+  }
+}
+
 export interface Limits {
   /** These two are in stamps. */
   readonly now: number;

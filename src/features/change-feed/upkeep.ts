@@ -1,6 +1,6 @@
 /** Keeps this node's change log in step with the policies and its limits. It sets no timer while the feed is off. */
 
-import { stampMs } from '../../env/env.ts';
+import { monotonicMs, stampMs } from '../../env/env.ts';
 import { stretchesOf } from '../../cluster/slot-stretches.ts';
 import type { Topology } from '../../cluster/topology.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
@@ -14,7 +14,7 @@ import { slotOfRow } from '../../keyspace/rows/row-name.ts';
 import { msOfStamp, STAMPS_PER_MS } from '../../keyspace/versions/hlc.ts';
 import type { Coordinator } from '../../repl/coordinator/coordinator.ts';
 import type { Replica } from '../../repl/replica/replica.ts';
-import { trimLog } from './retention.ts';
+import { SettledTime, trimLog } from './retention.ts';
 import type { Roster } from './roster.ts';
 
 const INTERVAL_MS = 1_000;
@@ -40,6 +40,7 @@ export class Upkeep {
   private oldest: StoredEntry | undefined = undefined;
   /** The `endOffset` at which the log was last found empty. */
   private emptyAt = -1;
+  private readonly settledTime = new SettledTime();
   private hasJob = false;
   private owned: { topology: Topology; slots: { from: number; end: number }[] } | undefined = undefined;
   private mayHaveLostEntries: boolean;
@@ -144,12 +145,14 @@ export class Upkeep {
     const { changeLog } = this.deps;
     const { config, env } = this.deps.server;
     const now = stampMs(env.clock) * STAMPS_PER_MS;
-    const maxAge = config.get('changes-retention') * 1000 * STAMPS_PER_MS;
+    const retentionMs = config.get('changes-retention') * 1000;
+    const maxAge = retentionMs * STAMPS_PER_MS;
+    const settled = this.settledTime.follow(now, monotonicMs(env.clock), retentionMs);
     changeLog.copiesSince = now - maxAge;
     const { endOffset } = changeLog;
     if (endOffset === this.emptyAt) return;
     this.oldest = await trimLog(changeLog, this.oldest, {
-      now,
+      now: settled,
       maxAge,
       maxBytes: config.get('changes-max-size') || Infinity,
     });

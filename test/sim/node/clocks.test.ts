@@ -267,3 +267,16 @@ for (const stepMs of [-HOUR_MS, HOUR_MS]) {
     },
   );
 }
+
+scenario('a consumer of changes has a minute to read on when the time steps beyond their retention', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed });
+  assert.equal(await stage.ask(0, 'KV.POLICY', 'SET', '', 'CHANGES'), '+OK');
+  await stage.loop.advance(3 * MINUTE_MS);
+  const cursor = String(await stage.ask(0, 'KV.CHANGES', 'START')).slice(1);
+  assert.equal(await stage.ask(0, 'SET', 'unread', 'v'), '+OK');
+  await stepAll(stage, 100 * HOUR_MS);
+  await stage.loop.advance(50_000);
+  assert.match(String(await stage.ask(1, 'KV.CHANGES', 'READ', cursor)), /\$key \$unread/);
+  await stage.loop.advance(80_000);
+  assert.match(String(await stage.ask(1, 'KV.CHANGES', 'READ', cursor)), /^-NOCURSOR some changes/);
+});
