@@ -20,7 +20,7 @@ const firstSeed: Readonly<Record<string, number>> = {
   forgetsNextBallot: 1,
   appliesToAnyBase: 1,
   acceptsWhatItNeeds: 16,
-  losesPromisesInCrash: 2_364,
+  losesPromisesInCrash: 4_214,
   redeliversPastPromises: 158,
   retriesUncertain: 10,
   retriesAlways: 1,
@@ -31,13 +31,13 @@ const firstSeed: Readonly<Record<string, number>> = {
   buildsOnAnyState: 1,
   readsHighest: 1,
   readsFirstAnswer: 1,
-  answersBeforeDurable: 1_645,
+  answersBeforeDurable: 118,
   ignoresIncoming: 1,
-  noFence: 119,
-  copiesFromOne: 30,
+  noFence: 99,
+  copiesFromOne: 66,
   copiesNothing: 25,
   comparesNames: 531,
-  copiesMinority: 1,
+  copiesMinority: 306,
 };
 
 void test(`seeds 1 to ${SEEDS}: registers are linearizable, nothing is lost or invented, replicas converge`, () => {
