@@ -58,13 +58,13 @@ export async function followInto(
   socket.on('data', (chunk: Buffer) => chunks.push(chunk));
   socket.write(`REPLCONF listening-port ${port} capa eof\r\nPSYNC ? -1\r\n`);
   let copy: RegExpExecArray | null | undefined;
-  const FILE = /^\+OK\r\n\+FULLRESYNC \w+ 0\r\n\$EOF:(\w{40})\r\n(.*)\1$/s;
+  const FILE = /^\+OK\r\n\+FULLRESYNC \w+ 1\r\n\$EOF:(\w{40})\r\n(.*)\1$/s;
   await until('the copy has come', () => (copy = FILE.exec(Buffer.concat(chunks).toString('latin1'))) !== null);
   const file = join(scratch(), 'dump.rdb');
   writeFileSync(file, copy?.[2] ?? assert.fail(), 'latin1');
   chunks.length = 0;
 
-  const acknowledge = (): boolean => socket.write(encodeCommand(['REPLCONF', 'ACK', Buffer.concat(chunks).length]));
+  const acknowledge = (): boolean => socket.write(encodeCommand(['REPLCONF', 'ACK', 1 + Buffer.concat(chunks).length]));
   const timer = setInterval(acknowledge, 100);
   try {
     await succeeds('import', file, '--server', target.address);
