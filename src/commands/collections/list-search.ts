@@ -3,8 +3,9 @@
  * searches of a view have together passed a part of the list, the next ones use the hashes of its stored values.
  */
 
-import { crc32c } from '@node-rs/crc32';
-import { ELEMENT, eachStep, type StagedElement } from '../../keyspace/cells/elements.ts';
+import { CellElements } from '../../keyspace/cells/element-cells.ts';
+import { ELEMENT, type StagedElement } from '../../keyspace/cells/elements.ts';
+import { ValueHashes } from '../../keyspace/cells/value-hashes.ts';
 import { bytesOf, compareBytes, copyOf, equalBytes, latin1 } from '../../util/bytes.ts';
 import type { List, Match } from './list-row.ts';
 
@@ -55,8 +56,16 @@ export function walkFor(list: List, search: ListSearch, reach = Infinity): Match
   return matches;
 }
 
+interface Searched {
+  passed: number;
+  /** Whether the last search ended far from where it began, so that a walk would probably be in vain. */
+  wasFar: boolean;
+  /** Those of the stored elements between the bounds that the list had then. Later ones outside those are all staged. */
+  stored?: ValueHashes;
+}
+
 /** By the array of a view's staged changes, which is not used beyond their commit. */
-const searched = new WeakMap<readonly StagedElement[], { passed: number; stored?: StoredHashes }>();
+const searched = new WeakMap<readonly StagedElement[], Searched>();
 
 export function usesHashes({ elements, length }: List): boolean {
   return (searched.get(elements.staged)?.passed ?? 0) > length * PART_BEFORE_HASHES;
@@ -66,67 +75,52 @@ export function usesHashes({ elements, length }: List): boolean {
 export function matchesIn(list: List, search: ListSearch): Match[] {
   const { staged, dropped } = list.elements;
   if (staged.length === 0 || staged.length > list.length || dropped.length > 0) return walkFor(list, search).ascending;
-  const before = searched.get(staged) ?? { passed: 0 };
+  const before = searched.get(staged) ?? { passed: 0, wasFar: false };
   searched.set(staged, before);
+  let found: Match[] | undefined;
   if (usesHashes(list)) {
-    const near = walkFor(list, search, NEAR_ELEMENTS).ascending;
-    const found = near.length === search.most ? near : (before.stored ??= new StoredHashes(list)).find(list, search);
-    if (found !== undefined) return found;
+    const near = before.wasFar ? undefined : walkFor(list, search, NEAR_ELEMENTS).ascending;
+    found = near?.length === search.most ? near : findByHash(list, search, (before.stored ??= storedHashes(list)));
   }
-  const { passed, ascending } = walkFor(list, search);
-  before.passed += passed;
-  return ascending;
+  if (found === undefined) {
+    const walked = walkFor(list, search);
+    before.passed += walked.passed;
+    found = walked.ascending;
+  }
+  const isFar = ({ index }: Match): boolean => (search.reverse ? list.length - 1 - index : index) >= NEAR_ELEMENTS;
+  before.wasFar = found.length < search.most || found.some(isFar);
+  return found;
 }
 
-/** The stored elements between the bounds that a list has now. Later ones outside those are all staged. */
-class StoredHashes {
-  private readonly range: { readonly lower: Uint8Array; readonly upper: Uint8Array };
-  /** As text, which takes less memory and has the same order. */
-  private readonly keys: string[] = [];
-  private readonly hashes: number[] = [];
+function storedHashes(list: List): ValueHashes {
+  const { base } = list.elements;
+  const { lower, upper } = list.range(0, list.length);
+  const range = { lower: copyOf(lower), upper: copyOf(upper) };
+  return base instanceof CellElements ? base.hashes(range) : new ValueHashes(base, range);
+}
 
-  constructor(list: List) {
-    this.range = list.range(0, list.length);
-    eachStep(list.elements.base.steps(ELEMENT, this.range), (key, value) => {
-      this.keys.push(latin1(key));
-      this.hashes.push(hashOf(value));
-    });
-  }
-
-  /** Returns undefined if too many elements match. */
-  find({ elements }: List, { value, most, reverse }: ListSearch): Match[] | undefined {
-    const { keys, hashes } = this;
-    const isEqual = (each: Uint8Array | undefined): boolean => each !== undefined && equalBytes(each, value);
-    const found = new Set(elements.staged.filter((each) => isEqual(each.value)).map(({ key }) => latin1(key)));
-    const hash = hashOf(value);
-    for (let at = hashes.indexOf(hash); at >= 0; at = hashes.indexOf(hash, at + 1)) {
-      if (found.size > MAX_HASHED_MATCHES) return undefined;
-      if (isEqual(elements.get(ELEMENT, bytesOf(keys[at] as string)))) found.add(keys[at] as string);
-    }
+/** Returns undefined if too many elements match. */
+function findByHash({ elements }: List, search: ListSearch, stored: ValueHashes): Match[] | undefined {
+  const { value, most, reverse } = search;
+  const isEqual = (each: Uint8Array | undefined): boolean => each !== undefined && equalBytes(each, value);
+  const found = new Set(elements.staged.filter((each) => isEqual(each.value)).map(({ key }) => latin1(key)));
+  for (const name of stored.candidatesFor(value)) {
     if (found.size > MAX_HASHED_MATCHES) return undefined;
-    const names = [...found].sort();
-    return (reverse ? names.slice(-most) : names.slice(0, most)).map((name) => this.matchOf(name, elements.staged));
+    if (isEqual(elements.get(ELEMENT, bytesOf(name)))) found.add(name);
   }
-
-  private matchOf(name: string, staged: readonly StagedElement[]): Match {
-    const { keys, range } = this;
-    const key = bytesOf(name);
-    let [index, end] = [0, keys.length];
-    while (index < end) {
-      const middle = (index + end) >> 1;
-      if ((keys[middle] as string) < name) index = middle + 1;
-      else end = middle;
-    }
-    for (const change of staged) {
-      if (compareBytes(change.key, key) >= 0) continue;
-      const isInRange = compareBytes(change.key, range.lower) >= 0 && compareBytes(change.key, range.upper) < 0;
-      index += Number(change.value !== undefined) - Number(change.stored && isInRange);
-    }
-    return { index, key };
-  }
+  if (found.size > MAX_HASHED_MATCHES) return undefined;
+  const names = [...found].sort();
+  return (reverse ? names.slice(-most) : names.slice(0, most)).map((name) => matchOf(name, stored, elements.staged));
 }
 
-/** It is a small integer, which an array holds without a box. */
-function hashOf(value: Uint8Array): number {
-  return crc32c(value) >>> 2;
+function matchOf(name: string, stored: ValueHashes, staged: readonly StagedElement[]): Match {
+  const { range } = stored;
+  const key = bytesOf(name);
+  let index = stored.countBelow(name);
+  for (const change of staged) {
+    if (compareBytes(change.key, key) >= 0) continue;
+    const isInRange = compareBytes(change.key, range.lower) >= 0 && compareBytes(change.key, range.upper) < 0;
+    index += Number(change.value !== undefined) - Number(change.stored && isInRange);
+  }
+  return { index, key };
 }

@@ -13,6 +13,7 @@ import type { KeyQueue } from './key-queue.ts';
 import { ListBlocks } from './list-blocks.ts';
 import type { LoadedPieces } from './loaded-pieces.ts';
 import { RangeSizes } from './range-sizes.ts';
+import type { ValueHashes } from './value-hashes.ts';
 import { type Timers, tickEnd } from '../../env/env.ts';
 import { CellTrail } from './cell-trail.ts';
 
@@ -43,6 +44,8 @@ export class CellNote {
   bagUses = 0;
   /** Sizes of ranges that a command is about to drop. */
   sizes: RangeSizes | undefined = undefined;
+  /** Those of a list that a script has searched. They last until the next change. */
+  hashes: ValueHashes | undefined = undefined;
   usedAt = 0;
 
   constructor(head: Uint8Array) {
@@ -50,7 +53,8 @@ export class CellNote {
   }
 
   get bytes(): number {
-    let bytes = (this.blocks?.bytes ?? 0) + (this.bag?.bytes ?? 0) + (this.queue?.bytes ?? 0);
+    let bytes =
+      (this.blocks?.bytes ?? 0) + (this.bag?.bytes ?? 0) + (this.queue?.bytes ?? 0) + (this.hashes?.bytes ?? 0);
     for (const ranks of this.ranksByTag.values()) bytes += ranks.bytes;
     return bytes;
   }
@@ -63,7 +67,7 @@ export class CellNote {
 
   /** Drops the caches of a tag after a range delete, whose individual keys are not known. */
   lost(tag: number): void {
-    this.sizes = undefined;
+    this.sizes = this.hashes = undefined;
     this.ranksByTag.delete(tag);
     if (tag !== ELEMENT) return;
     this.blocks = undefined;
@@ -72,7 +76,7 @@ export class CellNote {
   }
 
   changed({ tag, key, value, stored }: StagedElement): void {
-    this.sizes = undefined;
+    this.sizes = this.hashes = undefined;
     this.ranksByTag.get(tag)?.changed(key, Number(value !== undefined) - Number(stored));
     if (tag !== ELEMENT) return;
     this.pieces?.changed(key, value);

@@ -34,6 +34,7 @@ import type { ElementBase, ElementSteps, PackedElement, TagRange } from './eleme
 import { KeyQueue, MAX_QUEUED } from './key-queue.ts';
 import type { ListBlocks } from './list-blocks.ts';
 import { Miss } from '../rows/miss.ts';
+import { type HashedRange, ValueHashes } from './value-hashes.ts';
 import { RangeSizes, rangeWithout } from './range-sizes.ts';
 
 /** A bag is built after one draw per this many elements, since a draw without it costs a few hundred scan steps. */
@@ -322,6 +323,17 @@ export class CellElements implements ElementBase {
     if (note === undefined || note.queue?.isSpoilt === false) return note?.queue;
     this.memory?.grew(2 * total * past.length);
     return (note.queue = new KeyQueue(past));
+  }
+
+  /** Returns the hashes of a range. They are cached, because a script may run several times before it commits. Throws `Miss`. */
+  hashes(range: HashedRange): ValueHashes {
+    const note = this.note();
+    this.sawAll();
+    if (note?.hashes?.isOf(range) === true) return note.hashes;
+    const hashes = new ValueHashes(this, range);
+    if (note !== undefined) note.hashes = hashes;
+    this.memory?.grew(hashes.bytes);
+    return hashes;
   }
 
   /** Packed size in bytes of the elements in a range, without those in these other ranges. Throws `Miss`. */

@@ -68,7 +68,7 @@ for (const nodes of [1, 3, 5]) {
         return n`;
       const work = await workOf(100, 'EVAL', script, 1, 'queue');
       assertSmall(work, 50_000);
-      assert.ok(work.recordsRead < 12 * SIZE, `${work.recordsRead} records were read`);
+      assert.ok(work.recordsRead < 2.5 * SIZE, `${work.recordsRead} records were read`);
     });
 
     await t.test('a deadline changes only the head of the first large string', async () => {
@@ -103,6 +103,26 @@ for (const nodes of [1, 3, 5]) {
       const largest = takeLargestBatch();
       assert.ok(largest > 0 && largest < 700, `one batch has ${largest} records`);
       assert.equal(await call('HLEN', 'hash'), 99);
+    });
+
+    await t.test('a script with many LREMs does not read the list again if it has to run again', async () => {
+      await call('RPUSH', 'again', ...times(SIZE, item));
+      // In a cluster, the undeclared key ends the first run.
+      const script = `for _, job in ipairs(ARGV) do redis.call('LREM', KEYS[1], 1, job) end
+        return redis.call('INCR', 'runs')`;
+      const { recordsRead } = await workOf(1, 'EVAL', script, 1, 'again', ...times(20, (i) => item(100 + 40 * i)));
+      assert.ok(recordsRead < 1.5 * SIZE, `${recordsRead} records were read`);
+    });
+
+    await t.test('and finds a value that was written after the last such script', async () => {
+      await call('RPUSH', 'edited', ...times(SIZE, item));
+      const script = `local n = 0
+        for _, job in ipairs(ARGV) do n = n + redis.call('LREM', KEYS[1], 1, job) end
+        return n`;
+      const jobs = (first: number): string[] => times(20, (i) => item(first + 40 * i));
+      assert.equal(await call('EVAL', script, 1, 'edited', ...jobs(100)), 20);
+      await call('LSET', 'edited', 3_000, 'new');
+      assert.equal(await call('EVAL', script, 1, 'edited', ...jobs(101), item(100), 'new'), 21);
     });
   });
 }
