@@ -117,6 +117,21 @@ export class Backups {
     );
   }
 
+  /**
+   * Waits until the archive has all that every machine has written so far. A machine whose disk was full may have dropped
+   * its WAL. It is then missing from the archive until its next base, so the loss of another one would leave a gap.
+   */
+  async archivedEverywhere(): Promise<void> {
+    const { site } = this;
+    const sinceMs = performance.now();
+    for (const host of site.hosts.slice()) {
+      await until(`the archive has caught up with ${host.name}`, async () => {
+        const elapsedMs = performance.now() - sinceMs;
+        return 1000 * (await site.info(host, 'archive_node_lag_seconds')) < elapsedMs;
+      });
+    }
+  }
+
   /** Restores into a standalone server, which must show a moment between the two times. */
   private async audit(words: readonly string[], fromMs: number, untilMs: number): Promise<void> {
     const { site } = this;

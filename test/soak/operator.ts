@@ -88,15 +88,17 @@ export class Operator {
   injectFaults(random: Prng, untilMs: number): Promise<void> {
     const { site } = this;
     const fault = (name: string, begin: (host: Host) => unknown, end: (host: Host) => unknown) => () =>
-      this.outages.take(() => {
+      this.outages.take(async () => {
         const host = random.pick(name === 'kill' ? site.others : site.hosts);
         const ms = random.between(1_000, 10_000);
-        return site.timeline.during('fault', name, `${host.name} for ${ms} ms`, async () => {
+        await site.timeline.during('fault', name, `${host.name} for ${ms} ms`, async () => {
           await begin(host);
           await sleep(ms);
           await end(host);
           await site.healed();
         });
+        // This wait is no part of the fault, so that it excuses no error.
+        if (name === 'full disk') await this.backups.archivedEverywhere();
       });
     let cuts: (readonly [number, number])[] = [];
     const cut = ({ number }: Host): void => {
@@ -131,7 +133,7 @@ export class Operator {
       ),
       () => this.restart('restart', () => random.pick(site.others)),
       () => this.outages.take(() => this.mistakes.wrongClock(random)),
-      () => this.outages.take(() => this.mistakes.fillAllDisks()),
+      () => this.outages.take(() => this.mistakes.fillAllDisks().then(() => this.backups.archivedEverywhere())),
       () => this.chores.take(() => this.outages.take(() => this.mistakes.stepAllClocks(random))),
     ]);
   }
