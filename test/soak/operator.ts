@@ -12,10 +12,12 @@ import { PASSWORD } from './client.ts';
 import { runHeavyCommand } from './heavy-commands.ts';
 import type { Host } from './host.ts';
 import { Mistakes } from './mistakes.ts';
+import type { Resources } from './resources.ts';
 import type { Site } from './site.ts';
 
 const MIN_HOSTS = 3;
 const REST_MS = { shape: 5_000, chores: 25_000, faults: 25_000 };
+const CENSUS_PAUSE_MS = 60_000;
 const POLICIES = ['cache: LEVEL one', 'cache: LEVEL available TTL 60000', 'page: ORDERED', 'session: CHANGES'];
 
 type Deed = () => Promise<unknown>;
@@ -136,6 +138,15 @@ export class Operator {
       () => this.outages.take(() => this.mistakes.fillAllDisks().then(() => this.backups.archivedEverywhere())),
       () => this.chores.take(() => this.outages.take(() => this.mistakes.stepAllClocks(random))),
     ]);
+  }
+
+  /** A census of the heap pauses the veteran, so it is a fault and waits its turn like one. */
+  async takeCensuses(resources: Resources, untilMs: number): Promise<void> {
+    const { timeline, veteran } = this.site;
+    while (performance.now() < untilMs) {
+      await this.outages.take(() => timeline.during('fault', 'census', veteran.name, () => resources.measureHeap()));
+      await sleep(Math.max(0, Math.min(CENSUS_PAUSE_MS, untilMs + 1 - performance.now())));
+    }
   }
 
   private step(name: string, details: string, work: () => Promise<unknown>): Promise<void> {

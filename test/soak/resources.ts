@@ -1,18 +1,17 @@
 /** Samples the clients' latency and the veteran's resources. */
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defaultCollectorOptions } from '../../src/engine/blob/collector.ts';
 import { cpuUs, residentBytes } from '../bench/process-cpu.ts';
 import { markdownTable, quantile } from '../bench/statistics.ts';
 import { infoCounter } from '../support/counters.ts';
+import { until } from '../support/until.ts';
 import type { Application } from './application.ts';
 import { type Allowance, type Point, trendOf } from './trend.ts';
 
 const INTERVAL_MS = 5_000;
-const COLLECTION_MS = 1_000;
-const COLLECTION_PAUSE_MS = 60_000;
 const MIB = 2 ** 20;
 
 /** A shorter time does not cover enough cycles of compaction and purge to tell them from growth. */
@@ -36,7 +35,6 @@ export class Resources {
   readonly series = new Map<string, Point[]>();
   private readonly application: Application;
   private readonly heapFile: string;
-  private collectedMs = -Infinity;
   private last = { usedUs: NaN, commands: NaN };
 
   /** The heap is measured from the veteran's next start on. */
@@ -54,13 +52,12 @@ export class Resources {
     ];
   }
 
-  /** The collection stops the veteran for a moment, so it is rare. A process without the probe ignores the signal. */
+  /** This stops the veteran for a second, and for up to seven on a busy machine. Requires: it runs with the probe. */
   async measureHeap(): Promise<void> {
-    const { veteran } = this.application.site;
-    if (!veteran.isUp || performance.now() < this.collectedMs + COLLECTION_PAUSE_MS) return;
-    this.collectedMs = performance.now();
-    process.kill(veteran.pid, 'SIGWINCH');
-    await sleep(COLLECTION_MS);
+    const writtenMs = (): number => statSync(this.heapFile).mtimeMs;
+    const beforeMs = writtenMs();
+    process.kill(this.application.site.veteran.pid, 'SIGWINCH');
+    await until('the veteran has measured its heap', () => writtenMs() !== beforeMs);
   }
 
   async watch(): Promise<never> {

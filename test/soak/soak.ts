@@ -73,9 +73,7 @@ export class Soak {
     const operator = new Operator(application, backups);
     const resources = (this.resources = new Resources(application));
     const bursts = new Bursts(application);
-    application.every(BURST_PAUSE_MS, (client) =>
-      site.timeline.during('step', 'burst', '', () => bursts.send(client).then(() => resources.measureHeap())),
-    );
+    application.every(BURST_PAUSE_MS, (client) => site.timeline.during('step', 'burst', '', () => bursts.send(client)));
     // The veteran restarts in any case, to load the probe of its heap.
     await operator.upgrade(plan.upgrades ? site.hosts : [site.veteran]);
     resources.watch().catch((error: unknown) => site.timeline.violate(error));
@@ -86,6 +84,7 @@ export class Soak {
       operator.reshape(random.split('shape'), plan.reshaping * plan.lengthMs).then(() => performance.now()),
       operator.doChores(random.split('chores'), plan.lengthMs),
       operator.injectFaults(random.split('faults'), plan.lengthMs),
+      operator.takeCensuses(resources, plan.lengthMs),
     ]);
 
     const endMs = performance.now();
