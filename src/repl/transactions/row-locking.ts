@@ -58,32 +58,46 @@ const NO_MARKS: readonly RowMark[] = [];
  * suspect this node of having failed.
  */
 const ROWS_PER_TICK = 128;
+const TICKS_IN_FLIGHT = 4;
 
 /**
  * The most rows with a step of one transaction in flight. The requests of other clients queue behind these steps, at this
  * node and at the replicas.
  */
-export const ROWS_IN_FLIGHT = 4 * ROWS_PER_TICK;
+export const ROWS_IN_FLIGHT = TICKS_IN_FLIGHT * ROWS_PER_TICK;
+
+/**
+ * A transaction with more rows keeps those queues full for seconds. So it has only as many in flight as keep the nodes busy:
+ * `ROWS_PER_TICK`, and so many more for each ms of the round trip between data centres.
+ */
+const ROWS_PER_MS = 16;
 
 /** After this long, `onAll` goes on beside steps that have not ended, since their rows may be unreachable. */
 const WINDOW_WAIT_MS = 1_000;
 
 const MAX_PACKED_BYTES = 1_024;
 
+/** Returns how many of a transaction's rows may have a step in flight. */
+function windowFor(deps: Pick<LockingDeps, 'remoteRttMs'>, rows: number): number {
+  if (rows <= ROWS_IN_FLIGHT) return ROWS_IN_FLIGHT;
+  return Math.min(ROWS_IN_FLIGHT, ROWS_PER_TICK + Math.floor(ROWS_PER_MS * (deps.remoteRttMs?.() ?? 0)));
+}
+
 /** Starts `work` on every row in order, over several ticks if there are many, and waits for all results. */
 export async function onAll<T>(
-  deps: Pick<LockingDeps, 'sleep'>,
+  deps: Pick<LockingDeps, 'sleep' | 'remoteRttMs'>,
   rows: readonly RowName[],
   work: (row: RowName, i: number) => Promise<T>,
 ): Promise<T[]> {
   if (rows.length <= ROWS_PER_TICK) return Promise.all(rows.map((row, i) => work(row, i)));
+  const perTick = Math.floor(windowFor(deps, rows.length) / TICKS_IN_FLIGHT);
   // A promise for each tick, instead of for each row, is all that stays in memory until the end.
   const begun: Promise<T[]>[] = [];
-  for (let first = 0; first < rows.length; first += ROWS_PER_TICK) {
-    const oldest = begun[(first - ROWS_IN_FLIGHT) / ROWS_PER_TICK];
+  for (let first = 0; first < rows.length; first += perTick) {
+    const oldest = begun[begun.length - TICKS_IN_FLIGHT];
     if (oldest !== undefined) await Promise.race([oldest, deps.sleep(WINDOW_WAIT_MS)]);
     if (first > 0) await deps.sleep(0);
-    begun.push(Promise.all(rows.slice(first, first + ROWS_PER_TICK).map((row, i) => work(row, first + i))));
+    begun.push(Promise.all(rows.slice(first, first + perTick).map((row, i) => work(row, first + i))));
   }
   const results: T[] = [];
   for (const each of await Promise.all(begun)) pushAll(results, each);
@@ -123,6 +137,8 @@ export interface LockingDeps {
   isRunning?(lock: RowLock): boolean;
   /** Called when a row is found locked by another transaction. */
   met?(row: RowName, lock: RowLock): void;
+  /** Returns the round-trip time to the farthest data centre. If this method is omitted, the time is taken as 0. */
+  remoteRttMs?(): number;
   nowMs(): number;
   wallMs(): number;
   /** The time that timestamps follow, and with them the deadlines of locks. */
@@ -261,11 +277,12 @@ export class RowLocking {
    */
   async lockAll(names: readonly RowName[], wanted: Wanted): Promise<LockedRows | LockFailure> {
     const locked = new LockedRows(wanted);
+    const window = windowFor(this.deps, names.length);
     let done = 0;
     while (done < names.length) {
       if (done > 0 && wanted.isLeased?.() === true) return 'aborted';
-      const waitsAt = done === 0 ? this.rowToWaitFor(names.slice(0, ROWS_IN_FLIGHT)) : -1;
-      const batch = waitsAt < 0 ? names.slice(done, done + ROWS_IN_FLIGHT) : names.slice(0, waitsAt + 1);
+      const waitsAt = done === 0 ? this.rowToWaitFor(names.slice(0, window)) : -1;
+      const batch = waitsAt < 0 ? names.slice(done, done + window) : names.slice(0, waitsAt + 1);
       const count = await this.lockBatch(batch, waitsAt >= 0, wanted, locked);
       if (typeof count !== 'number') return count;
       done += count;
@@ -364,7 +381,7 @@ export class RowLocking {
         }
       } else if (reply.kind !== 'locked') return 'stale';
       else if (busyAt >= 0) behind.push(row);
-      else locked.set(row, batch.length === ROWS_IN_FLIGHT ? packed(reply.state) : reply.state, outcome.version);
+      else locked.set(row, batch.length >= ROWS_PER_TICK ? packed(reply.state) : reply.state, outcome.version);
     }
     if (busyAt < 0) return batch.length;
     if (behind.length > 0 && !(await this.release(behind, wanted))) return 'aborted';

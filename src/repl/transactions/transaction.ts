@@ -125,8 +125,6 @@ export interface TransactionDeps extends LockingDeps, Omit<RecordPoolDeps, 'read
    * cannot issue a timestamp at the moment.
    */
   newId(): Version;
-  /** Returns the round-trip time to the farthest data centre. If this method is omitted, the time is taken as 0. */
-  remoteRttMs?(): number;
   /** Returns how long an aborted transaction leaves its rows to other nodes. It is 0 unless this node is late. */
   yieldMs?(): number;
 }
