@@ -21,21 +21,26 @@ export function firstLifetimeMs(remoteRttMs: number): number {
   return LOCK_MS + 3 * STEP_ROUND_TRIPS * remoteRttMs;
 }
 
-/** This lies between the lifetimes of the fourth attempt and the fifth. */
+/** A transaction yields for no longer than this, whatever its timeout is. */
+const MAX_PATIENT_MS = 8 * LOCK_MS;
+
+/** A lock with a longer lifetime does not yield. Nodes of earlier releases judge it by the same figure. */
 const MAX_YIELDING_MS = 12 * LOCK_MS;
 
 /**
- * Returns the lifetime of the attempt after an aborted one. A node that stalls again and again loses four attempts within a
+ * Returns the lifetime of the attempt after an aborted one. A node that stalls again and again loses many attempts within a
  * second, and would then hold up the clients of the others. So its locks yield until half of the request's time is spent.
+ * They yield no longer, however few attempts that were, because a node that is always slow needs the other half for one.
  */
 export function nextLifetimeMs(lifetimeMs: number, spentMs: number, leftMs: number): number {
   const doubledMs = Math.min(2 * lifetimeMs, MAX_LOCK_MS);
-  return doubledMs < MAX_YIELDING_MS || spentMs >= Math.min(leftMs, lifetimeMs) ? doubledMs : lifetimeMs;
+  if (spentMs >= Math.min(leftMs, MAX_PATIENT_MS)) return Math.max(doubledMs, 2 * MAX_PATIENT_MS);
+  return doubledMs < MAX_YIELDING_MS ? doubledMs : lifetimeMs;
 }
 
 /**
  * Whether the transaction may be aborted merely because its node is late. A long script makes its own node late, so after
- * a few attempts it is left to finish. An upload has the longest lifetime from the start.
+ * a while it is left to finish. An upload has the longest lifetime from the start.
  */
 export function yieldsWhenLate({ id, deadlineMs }: RowLock): boolean {
   return deadlineMs - msOfStamp(id.stamp) < MAX_YIELDING_MS;

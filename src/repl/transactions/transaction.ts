@@ -92,6 +92,9 @@ const APPLY_WAIT_MS = 100;
  */
 const MAX_ROUNDS = 256;
 
+/** A late node leaves its rows to others for at most this share of the time that its transaction has left. */
+const MAX_YIELDED_SHARE = 1 / 8;
+
 /** How often a reader looks whether a committed transaction has written its row, before it writes the row itself. */
 const READS_BEFORE_APPLY = 4;
 
@@ -271,8 +274,9 @@ export class Transactions {
         ticket.leave();
         return 'no-quorum';
       } else if (transaction.isLeased?.() !== true) {
-        lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, deadlineOf(transaction) - deps.nowMs());
-        await deps.sleep(this.waitMs() + (deps.yieldMs?.() ?? 0));
+        const leftMs = (): number => deadlineOf(transaction) - deps.nowMs();
+        await deps.sleep(this.waitMs() + Math.min(deps.yieldMs?.() ?? 0, MAX_YIELDED_SHARE * leftMs()));
+        lockMs = nextLifetimeMs(lockMs, deps.nowMs() - beganMs, leftMs());
       }
     }
     return 'rows';

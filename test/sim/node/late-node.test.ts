@@ -117,6 +117,26 @@ scenario('a node declines the transaction of a late node before it takes any loc
   assert.deepEqual([world.protocol.counts.transactions, steps.mock.callCount()], [1, 0]);
 });
 
+scenario('a node that is always late commits its transactions on a key that others keep writing', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed, requestTimeoutMs: 5_000, flags: ['--cluster-leases', 'no'] });
+  const { machines, loop } = stage.withFastDisks();
+  await loop.advance(2_000);
+  for (const from of machines)
+    for (const to of machines)
+      if (from !== to) stage.network.lag(from.name, to.name, from === machines[0] ? 250_000 : 40_000);
+  await loop.advance(2_000);
+  const endMs = stage.nowMs + 15_000;
+  const pay = async (index: number): Promise<void> => {
+    while (stage.nowMs < endMs) {
+      const reply = await stage.beginAll(index, together(['INCR', `paid:${index}`], ['INCR', 'paid']));
+      assert.match(reply ?? '', /^\[:\d+ :\d+\]$/);
+      await new Promise<void>((resolve) => loop.post(300_000, resolve));
+    }
+  };
+  await loop.settle(Promise.all(machines.map((_, index) => pay(index))));
+  assert.ok(transactionsAt(stage, 0).protocol.counts.transactionsAborted > 0, 'the others abort its first attempts');
+});
+
 scenario('listings, searches and scripts do without a late node', async (seed) => {
   const stage = await calmStage(seed);
   await stage.ask(0, 'KV.POLICY', 'SET', 'user:', 'ORDERED');
