@@ -44,6 +44,7 @@ export const IN_PARTS = 'ERR the write must be sent to its replicas in parts; no
 export const TOO_LARGE_TO_READ =
   'ERR a collection is larger than 31 MiB, which nodes of a cluster do not send one another whole; nothing was changed';
 
+/** Between nodes of the present release the limit is higher (routing/long-answers.ts). */
 export const TOO_LONG_TO_SEND =
   'ERR the reply is larger than 32 MiB, the limit for replies sent between nodes; ask a node that has the key';
 

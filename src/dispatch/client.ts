@@ -68,6 +68,8 @@ export class Client {
   wholeAnswers: Map<string, WholeAnswer> | undefined = undefined;
   readonly id: number;
   readonly connection: ClientConnection;
+  /** That of its connection. A stand-in has it if the client of the other node has. */
+  encode: Context['encode'];
   readonly createdMs: number;
   name = '';
   libraryName = '';
@@ -135,6 +137,7 @@ export class Client {
     this.id = options.id;
     this.context = new PresentContext(this, options.server);
     this.connection = options.connection;
+    this.encode = options.connection.encode;
     this.createdMs = options.nowMs;
     this.lastCommandMs = options.nowMs;
     this.authenticated = options.authenticated;
@@ -200,7 +203,7 @@ class PresentContext implements ClientContext {
   }
 
   get encode(): Context['encode'] {
-    return this.client.connection.encode;
+    return this.client.encode;
   }
 
   mayRead(name: string, key: Uint8Array): boolean {

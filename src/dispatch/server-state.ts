@@ -110,6 +110,8 @@ export class Server extends NodeServices {
   commands: readonly AnyCommand[] = [];
   /** Commands that clients call by another name, or not at all. Undefined if there are none. */
   renamed: RenamedCommands | undefined = undefined;
+  /** Encodes a part of a long reply for a client of another node. The RESP server provides it. */
+  encodeReplies: Client['encode'] = undefined;
   /** Finds a command by the full name that clients use; set with `commands`. */
   findCommand: (name: string) => AnyCommand | undefined = () => undefined;
   /** DEBUG SET-ACTIVE-EXPIRE 0 stops the sweeper. */

@@ -5,6 +5,7 @@ import type { AnyCommand, Client } from '../dispatch/client.ts';
 import type { Run } from '../dispatch/effects/run.ts';
 import type { RowName } from '../keyspace/rows/row-name.ts';
 import type { ClientCommand, RunDeps } from './client-command.ts';
+import type { LongAnswers } from './long-answers.ts';
 import type { RemoteStreams } from './remote-streams.ts';
 import type { SystemRows } from './system/system-rows.ts';
 import type { ClusterView } from '../cluster/cluster-view.ts';
@@ -17,6 +18,7 @@ export interface SeveralRowsDeps extends RunDeps {
   readonly sent: SentScripts;
   readonly systemRows: SystemRows;
   readonly streams: RemoteStreams;
+  readonly longAnswers: LongAnswers;
   /**
    * `underWay` counts the writes of this node's clients that are in flight. `transactions` counts their writing
    * transactions since the node started.

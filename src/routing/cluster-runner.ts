@@ -55,6 +55,7 @@ import { keyIndexes } from '../commands/table.ts';
 import type { RouteView } from './route.ts';
 import { NodeRouteView } from './route-view.ts';
 import { NO_MARKS } from './transaction-runner.ts';
+import type { LongAnswers } from './long-answers.ts';
 import type { RemoteStreams } from './remote-streams.ts';
 import { waitForCopies } from './written-copies.ts';
 import type { TransferDeps } from './write-in-parts.ts';
@@ -78,6 +79,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
   readonly routeView: RouteView;
   readonly transfers: TransferDeps;
   readonly streams: RemoteStreams;
+  readonly longAnswers: LongAnswers;
   readonly systemRows: SystemRows;
   private readonly systemChanges: SystemChanges;
   readonly server: Server;
@@ -116,6 +118,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     local?: { readonly replica: Replica; readonly interest: RowInterest };
     transfers: TransferDeps;
     streams: RemoteStreams;
+    longAnswers: LongAnswers;
     changePolicies: ChangePolicies;
     /** Returns how long a client's command may wait for a quorum, in ms. */
     requestTimeoutMs(): number;
@@ -136,6 +139,7 @@ export class ClusterRunner implements SeveralRowsDeps, SharedRows {
     const affinity = new RowAffinity();
     this.transfers = options.transfers;
     this.streams = options.streams;
+    this.longAnswers = options.longAnswers;
     const watched = new WatchedStreams(server.env.clock, (row) => view.replicas(slotOfRow(row)).current.length > 1);
     this.handler = new RowHandler(server, () => options.transfers.limit(), this.levels, watched);
     const { large } = this.handler;

@@ -122,6 +122,8 @@ const FIRST_RELEASE = {
   'cluster-time': 'next',
   /** Sends an early reply through another shard of the client's machine: repl/forwarding/passed-replies.ts. */
   'passed-replies': 'next',
+  /** Answers a long forwarded read with a ticket, and answers ANSWER_PART: routing/long-answers.ts. */
+  'long-answers': 'next',
   ...FAMILY_FEATURES,
 } as const satisfies Record<string, Release>;
 

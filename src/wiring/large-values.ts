@@ -3,6 +3,7 @@
 import { sleep, tickEnd } from '../env/env.ts';
 import { defineClusterModule } from '../kernel/module.ts';
 import { slotOfRow } from '../keyspace/rows/row-name.ts';
+import { ANSWER_PART, LongAnswers } from '../routing/long-answers.ts';
 import { STREAM, RemoteStreams } from '../routing/remote-streams.ts';
 import type { TransferDeps } from '../routing/write-in-parts.ts';
 import { RUNNING, RunningWrites } from '../routing/running-writes.ts';
@@ -17,7 +18,7 @@ const COPY_WAIT_MS = 5;
 export const largeValuesModule = defineClusterModule({
   name: 'large-values',
   needs: { replica: replicaModule, coordinator: coordinatorModule },
-  methods: [STREAM, CELLS, RUNNING],
+  methods: [STREAM, ANSWER_PART, CELLS, RUNNING],
   create({ env, config, peers, keeper, server }, needs) {
     const { replica, copies, uploads } = needs.replica;
     const { keyspace } = server;
@@ -48,15 +49,17 @@ export const largeValuesModule = defineClusterModule({
       },
       fetched: (row) => copies.fetched(row),
     };
-    const streams = new RemoteStreams({
-      jobs: env.jobs,
-      peers,
-      self: () => keeper.self,
-      firstNumber: coordinator.newestStamp,
-    });
+    const keeping = { peers, self: () => keeper.self, firstNumber: coordinator.newestStamp };
+    const streams = new RemoteStreams({ jobs: env.jobs, ...keeping });
+    const longAnswers = new LongAnswers({ timers: env.timers, ...keeping });
+    peers.serve(ANSWER_PART, (request) => longAnswers.part(request));
     peers.hear(RUNNING, (notice) => running.hear(notice));
     peers.serve(STREAM, (request) => streams.answer(request));
     peers.serve(CELLS, (request) => answerCells(replica, request, () => tickEnd(env.timers)));
-    return { transfers, streams, stop: () => streams.close() };
+    const stop = (): void => {
+      streams.close();
+      longAnswers.close();
+    };
+    return { transfers, streams, longAnswers, stop };
   },
 });

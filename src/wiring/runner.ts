@@ -34,7 +34,7 @@ export const runnerModule = defineClusterModule({
   create({ env, config, dispatcher, peers, bus, keeper }, needs) {
     const { coordinator, forwarder } = needs.coordinator;
     const { levelRunner, pendingRunner } = needs.eventual;
-    const { transfers, streams } = needs.largeValues;
+    const { transfers, streams, longAnswers } = needs.largeValues;
     const { register } = needs.topology;
     const runner = new ClusterRunner({
       host: dispatcher.clusterDeps(),
@@ -47,6 +47,7 @@ export const runnerModule = defineClusterModule({
       batches: needs.batches.batches,
       transfers,
       streams,
+      longAnswers,
       local: { replica: needs.replica.replica, interest: needs.feeds.interest },
       changePolicies: async (change, deadlineMs) => {
         const changed = await register.change(

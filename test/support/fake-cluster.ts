@@ -8,6 +8,7 @@ import { Args } from '../../src/commands/args.ts';
 import { Client } from '../../src/dispatch/client.ts';
 import { RunningWrites } from '../../src/routing/running-writes.ts';
 import { tickEnd } from '../../src/env/env.ts';
+import { LongAnswers } from '../../src/routing/long-answers.ts';
 import { RemoteStreams } from '../../src/routing/remote-streams.ts';
 import { ClusterRunner } from '../../src/routing/cluster-runner.ts';
 import { whenSettled } from '../../src/dispatch/pending-reply.ts';
@@ -275,6 +276,7 @@ export class FakeNode {
         fetched: () => undefined,
       },
       streams: new RemoteStreams({ jobs: env.jobs, self: () => id, firstNumber: 0, peers }),
+      longAnswers: new LongAnswers({ timers: env.timers, self: () => id, firstNumber: 0, peers }),
       changePolicies: async (change) => {
         cluster.policies = change(cluster.policies);
       },
@@ -360,9 +362,9 @@ export class FakeView extends SteadyDelays implements ClusterView {
     return id === this.self || !this.cluster.unhealthy.has(id);
   }
 
-  /** The fake replicas answer only the plain LIST and COUNT. */
+  /** The fake replicas answer only the plain LIST and COUNT, and no ANSWER_PART. */
   supports(_id: MemberId, capability: Parameters<ClusterView['supports']>[1]): boolean {
-    return capability !== 'client-lists' && capability !== 'count-sums';
+    return !['client-lists', 'count-sums', 'long-answers'].includes(capability);
   }
 
   remoteRttMs(): number {

@@ -269,6 +269,19 @@ async function fillWithMore(stage: Stage, key: string): Promise<void> {
   }
 }
 
+scenario('a node without the collection gives a reply that is too large for a message', async (seed) => {
+  const stage = await Stage.open({ nodes: 4, seed });
+  await fillWithMore(stage, 'large');
+  const replicas = stage.replicasOf('large');
+  const stranger = [0, 1, 2, 3].find((index) => !replicas.includes(index)) as number;
+  const big = 'w'.repeat(2 ** 20);
+  assert.equal(await stage.ask(0, 'HSET', 'large', 'a', big, 'b', big), ':2');
+  const reply = await stage.ask(stranger, 'HGETALL', 'large');
+  assert.ok(reply !== undefined && reply.length > 33 * 2 ** 20, reply?.slice(0, 100));
+  assert.ok(reply === (await stage.ask(replicas[0] as number, 'HGETALL', 'large')));
+  assert.deepEqual(stage.violations, []);
+});
+
 scenario(
   'a transaction at a node without a collection that is too large to be sent runs at one that has it',
   async (seed) => {

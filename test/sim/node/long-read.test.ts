@@ -19,6 +19,8 @@ const FEW = '130';
 
 /** How long a turn of the loop takes; otherwise no time would pass between slices. */
 const TURN_US = 200;
+const SLOW_TURN_US = 25_000;
+const ENTRIES = 30_000;
 
 async function filled(seed: number, nodes = 3): Promise<Stage> {
   const stage = await Stage.open({ nodes, seed });
@@ -138,5 +140,40 @@ scenario('a client that leaves during a long read takes nothing with it', async 
     await stage.loop.advance(20);
     assert.equal(await stage.ask(index, 'HLEN', 'h'), `:${FIELDS + MARKS.length}`);
   }
+  assert.deepEqual(stage.violations, []);
+});
+
+/** Four nodes whose ticks are so slow that a read of a whole stream takes several times `request-timeout`. */
+async function slowStream(seed: number): Promise<{ stage: Stage; stranger: number; replicas: number[] }> {
+  const stage = await Stage.open({ nodes: 4, seed, requestTimeoutMs: 300 });
+  const add = "for i = ARGV[1] + 1, ARGV[1] + ARGV[2] do redis.call('XADD', KEYS[1], i .. '-1', 'job', i) end";
+  for (let from = 0; from < ENTRIES; from += AT_ONCE)
+    await stage.ask(0, 'EVAL', add, '1', 'x', String(from), String(AT_ONCE));
+  const replicas = stage.replicasOf('x');
+  const stranger = [0, 1, 2, 3].find((index) => !replicas.includes(index)) as number;
+  const { loop } = stage;
+  loop.postTickEnd = (run) => void loop.post(SLOW_TURN_US, run);
+  return { stage, stranger, replicas };
+}
+
+scenario('a long read at a node without the collection outlasts request-timeout', async (seed) => {
+  const { stage, stranger, replicas } = await slowStream(seed);
+  const expected = await stage.ask(replicas[0] as number, 'XRANGE', 'x', '-', '+');
+  assert.ok(expected?.includes(`$${ENTRIES}-1`));
+  const startUs = stage.loop.nowUs;
+  const reply = await stage.ask(stranger, 'XRANGE', 'x', '-', '+');
+  assert.ok(reply === expected, reply?.slice(0, 100));
+  assert.ok(stage.loop.nowUs - startUs > 1_500_000, `it has taken only ${stage.loop.nowUs - startUs} µs`);
+  assert.deepEqual(stage.violations, []);
+});
+
+scenario('a long read starts over at another replica if the first one dies', async (seed) => {
+  const { stage, stranger, replicas } = await slowStream(seed);
+  const expected = await stage.ask(replicas[1] as number, 'XRANGE', 'x', '-', '+');
+  const read = stage.begin(stranger, 'XRANGE', 'x', '-', '+');
+  await stage.loop.advance(1_000);
+  stage.machines[replicas[0] as number]?.end('killed');
+  const reply = await stage.loop.settle(read);
+  assert.ok(reply === expected, reply?.slice(0, 100));
   assert.deepEqual(stage.violations, []);
 });
