@@ -188,7 +188,7 @@ function copyEnd(view: View, row: Row, end: End, count: number): Reply {
   const elements = view.elements(row);
   const list = new List(elements);
   const range = end === 'head' ? list.range(0, count) : list.range(list.length - count, list.length, true);
-  if (view.maySpanTicks) throw new LongChange(row, () => copySliced(elements, range));
+  if (view.maySpanTicks) throw new LongChange(row, () => copySliced(elements, range), { visits: count });
   return inOneGo(copySliced(elements, range));
 }
 

@@ -37,7 +37,7 @@ type Told = 'number' | 'members' | 'bulks';
 export function removeScored(view: View, row: Row, selection: Selection): number {
   const { range, skip, most } = selection;
   const { count } = view.elements(row);
-  if (range.lower === undefined && range.upper === undefined && skip === 0 && most >= count) {
+  if (isUnbounded(range) && skip === 0 && most >= count) {
     view.remove(row);
     return count;
   }
@@ -64,13 +64,18 @@ function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   const { range, skip, most } = selection;
   const set = new SortedSet(view.elements(row));
   const limit = view.maySpanTicks ? view.mostInPlace(set.count, 2) : Infinity;
-  const members = set.list(range, Math.min(most, limit + 1), skip);
-  if (members.length > limit)
+  const isKnownLong = isUnbounded(range) && Math.min(most, set.count - skip) > limit;
+  const members = isKnownLong ? [] : set.list(range, Math.min(most, limit + 1), skip);
+  if (isKnownLong || members.length > limit)
     throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells), { visits: Infinity });
   if (members.length === set.count && members.length > 1) view.remove(row);
   else for (const each of members) set.drop(each);
   view.removeIfEmpty(row);
   return { count: members.length, members };
+}
+
+function isUnbounded({ lower, upper }: TagRange): boolean {
+  return lower === undefined && upper === undefined;
 }
 
 /** Makes a new sorted set of the members that are not selected. */

@@ -187,11 +187,13 @@ export function trimInTicks(view: View, row: Row, options: TrimOptions): number 
     else if (count > 0) stream.dropFirst(firstIds(stream, count));
     return count;
   }
-  const { limit, approximate } = options;
+  const { limit, approximate, maxLength } = options;
   // With a limit there is not much to search.
   const isShort = approximate && limit > 0 && limit <= DEFAULT_LIMIT;
   if (!view.maySpanTicks || isShort || stream.length <= LOOKED_THROUGH) return trim(stream, options);
-  throw new LongChange(row, () => surplusOf(view.lastingElements(row), options));
+  // The walk to the cut begins at the nearer end.
+  const visits = maxLength === undefined || approximate ? 0 : Math.min(maxLength, stream.length - maxLength);
+  throw new LongChange(row, () => surplusOf(view.lastingElements(row), options), { visits });
 }
 
 function* surplusOf(elements: Elements, options: TrimOptions): Sliced<Surplus> {
