@@ -1,5 +1,5 @@
 /**
- * The seeded operator and the faults. Three lanes run side by side: changes of the cluster's shape, chores, and faults.
+ * The seeded operator and the faults. Four lanes run side by side: changes of shape, chores, faults, and censuses of the heap.
  * Only one machine is out at a time, since that is what three replicas survive.
  */
 
@@ -145,7 +145,7 @@ export class Operator {
     const { timeline, veteran } = this.site;
     while (performance.now() < untilMs) {
       await this.outages.take(() => timeline.during('fault', 'census', veteran.name, () => resources.measureHeap()));
-      await sleep(Math.max(0, Math.min(CENSUS_PAUSE_MS, untilMs + 1 - performance.now())));
+      await rest(CENSUS_PAUSE_MS, untilMs);
     }
   }
 
@@ -259,11 +259,16 @@ export class Operator {
   }
 }
 
+/** Sleeps so long, or until just after `untilMs`. */
+function rest(ms: number, untilMs: number): Promise<void> {
+  return sleep(Math.max(0, Math.min(ms, untilMs + 1 - performance.now())));
+}
+
 /** Does the deeds in shuffled rounds, so that even a short run has most kinds. It begins none after `untilMs`. */
 async function deal(random: Prng, restMs: number, untilMs: number, deeds: readonly Deed[]): Promise<void> {
   for (;;) {
     for (const deed of random.shuffle([...deeds])) {
-      await sleep(Math.max(0, Math.min(2 * restMs * random.next(), untilMs + 1 - performance.now())));
+      await rest(2 * restMs * random.next(), untilMs);
       if (performance.now() >= untilMs) return;
       await deed();
     }
