@@ -17,7 +17,8 @@ import { ReplicaRanking } from './replica-ranking.ts';
 import { type Asked, type Read, ReadGroups, type ReadGroupsOptions } from './read-groups.ts';
 import { type ElementsSent, type ReadDone, readOutcome, type RowTask, type NoOpDone, NoOpWrite } from './row-tasks.ts';
 import type { Peers } from '../../cluster/peers.ts';
-import { isDelta } from '../../keyspace/state/row-state.ts';
+import { wholeLength } from '../../keyspace/state/row-delta.ts';
+import { isDelta, MAX_STATE_BYTES } from '../../keyspace/state/row-state.ts';
 import { tallyOf } from '../register/quorum.ts';
 import type { Held } from '../register/register-deps.ts';
 import { PHASE_TIMEOUT_MS } from '../register/register-limits.ts';
@@ -241,8 +242,15 @@ export class RowReads {
       return true;
     };
     const isElsewhere = this.options.lookElsewhere(row, elements, deadlineMs, (outcome) => {
-      if (outcome.kind === 'done') done(readOutcome(outcome.version, outcome.state, elements));
-      else if (outcome.kind === 'overloaded' || !again()) done(outcome);
+      if (outcome.kind !== 'done') {
+        if (outcome.kind === 'overloaded' || !again()) done(outcome);
+        return;
+      }
+      const { version, state } = outcome;
+      // A coordinator cannot send the elements of an upload that it installs in the same ACCEPT. The replicas have them by now.
+      const isWithheld = elements === 'whole' && isDelta(state) && wholeLength(state) <= MAX_STATE_BYTES;
+      if (!isWithheld) done(readOutcome(version, state, elements));
+      else if (!again()) done({ kind: 'no-quorum' });
     });
     const passOn = (): void => this.settle(row, { elements, done }, deadlineMs);
     const ended: NoOpDone = (outcome) => {

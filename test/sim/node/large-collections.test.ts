@@ -4,6 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { ZERO_VERSION } from '../../../src/keyspace/versions/version.ts';
+import type { ReadOutcome } from '../../../src/repl/coordinator/row-tasks.ts';
 import { Prng } from '../prng.ts';
 import { clusterOf } from './inside-repair.ts';
 import { rowOf } from './inside.ts';
@@ -429,4 +430,21 @@ scenario('with long round trips, a replica copies two parts of a collection in e
   assert.equal(typeof (await stage.loop.settle(copies.bring(rowOf('list'), ZERO_VERSION))), 'object');
   const roundTrips = (stage.nowMs - sinceMs) / roundTripMs;
   assert.ok(roundTrips < 0.75 * parts, `it took ${roundTrips} round trips`);
+});
+
+scenario('a read gets all of a collection although the coordinator has sent only a reference', async (seed) => {
+  const stage = await Stage.open({ nodes: 3, seed, copyThreshold: 1_000 });
+  assert.deepEqual(await fill(stage, 0, 0, FIELDS), []);
+  const { coordinator } = clusterOf(stage.machines[stage.replicasOf('hash')[1] as number] as Machine);
+  // That is its answer while it installs an upload.
+  const options = coordinator['reads']['options'];
+  const look = options.lookElsewhere;
+  Object.assign(options, { lookElsewhere: ((row, _, ...rest) => look(row, 'none', ...rest)) satisfies typeof look });
+  const outcome = await stage.loop.settle(
+    new Promise<ReadOutcome>((done) =>
+      coordinator['reads'].settle(rowOf('hash'), { elements: 'whole', done }, coordinator.nowMs() + 1_000),
+    ),
+  );
+  assert.ok(outcome.kind === 'done', outcome.kind);
+  assert.ok(Buffer.from(outcome.state ?? []).includes(`value of ${FIELDS - 1}`));
 });
