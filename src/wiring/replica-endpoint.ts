@@ -1,6 +1,7 @@
 /** Answers the requests for this node's copies of rows (repl/replica/replica-endpoint.ts). */
 
 import { defineClusterModule } from '../kernel/module.ts';
+import { actorOf } from '../keyspace/versions/version.ts';
 import { REPLICA } from '../repl/register/replica-codec.ts';
 import { CountSums } from '../repl/replica/count-sums.ts';
 import { CLIENT_LIST, CLIENT_COUNT, COUNT_SUMS, serveClientLists } from '../repl/replica/client-lists.ts';
@@ -29,7 +30,7 @@ export const replicaEndpointModule = defineClusterModule({
       heard: (from, epoch) => keeper.heard(from, epoch),
     });
     endpoint.serve(peers, bus);
-    const sums = new CountSums(state.counts, trees);
+    const sums = new CountSums(state.counts, trees, actorOf(peers.self));
     serveClientLists(peers, { replica, trees, sums, locked: state.locked, queries: endpoint.queries });
     return { endpoint };
   },

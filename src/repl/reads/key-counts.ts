@@ -14,6 +14,7 @@ import { blockOf, eachBlockPart } from '../../schema/slot-blocks.ts';
 import { type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { CountSum } from '../replica/count-sums.ts';
 import { joinedRanges, MAX_LISTED, type SlotRange, slotRanges } from '../replica/slot-list.ts';
+import { withSlots } from '../replica/span.ts';
 import type { RowLists } from './row-lists.ts';
 import type { SlotQuorums, SlotsAnswer } from './slot-quorums.ts';
 
@@ -23,6 +24,12 @@ import type { SlotQuorums, SlotsAnswer } from './slot-quorums.ts';
  */
 const MAX_RECOUNTS = 4;
 
+/**
+ * Equal counts may be those of different rows, unless the digests confirm them. But after a crash or a flush no digest is known
+ * until the Merkle trees are built, and a count must not take as long as that. So at most this many such rows are listed.
+ */
+const MAX_UNCONFIRMED = 100_000;
+
 export interface SlotCount {
   readonly slot: number;
   readonly count: number;
@@ -31,6 +38,8 @@ export interface SlotCount {
 /** The highest count that the replicas of a slot have reported. */
 interface ReportedCount extends SlotCount {
   readonly isDisputed: boolean;
+  /** Whether one of several replicas does not know the slot's digest. */
+  readonly lacksDigest: boolean;
 }
 
 interface SummedRange extends SlotRange {
@@ -58,7 +67,7 @@ export class KeyCounts {
 
   /** Returns the number of live rows in each slot, in ascending order. Empty slots may be left out. */
   async bySlot(slots: readonly SlotRange[], database: number): Promise<readonly SlotCount[] | undefined> {
-    let agreed: SlotCount[] = [];
+    let agreed: ReportedCount[] = [];
     let open = slots;
     for (let recounts = 0; recounts <= MAX_RECOUNTS; recounts++) {
       const reported = await this.reported(open, database);
@@ -68,8 +77,16 @@ export class KeyCounts {
       open = slotRanges(disputed.map(({ slot }) => slot));
       if (totalOf(disputed) <= MAX_LISTED) break;
     }
+    const unconfirmed = agreed.filter(({ lacksDigest }) => lacksDigest);
+    if (unconfirmed.length > 0 && totalOf(unconfirmed) <= MAX_UNCONFIRMED) {
+      agreed = agreed.filter(({ lacksDigest }) => !lacksDigest);
+      open = withSlots(
+        open,
+        unconfirmed.map(({ slot }) => slot),
+      );
+    }
     const listed = await this.listed(open, database);
-    return listed && agreed.concat(listed).sort((a, b) => a.slot - b.slot);
+    return listed && [...agreed, ...listed].sort((a, b) => a.slot - b.slot);
   }
 
   /**
@@ -179,7 +196,10 @@ function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): Repo
       let lowest = Number.POSITIVE_INFINITY;
       let firstDigest = 0;
       let digestsDiffer = false;
+      let lacksDigest = false;
       for (const reading of quorum) {
+        // An earlier release sends no digests at all.
+        lacksDigest ||= quorum.length > 1 && reading.answer.digests[reading.at] === 0;
         const digest = reading.answer.digests[reading.at] ?? 0;
         const count = reading.answer.plain[reading.at++] ?? 0;
         if (firstDigest === 0) firstDigest = digest;
@@ -187,7 +207,8 @@ function compareCounts(answers: readonly SlotsAnswer<readonly number[]>[]): Repo
         highest = Math.max(highest, count);
         lowest = Math.min(lowest, count);
       }
-      if (highest > 0) reported.push({ slot, count: highest, isDisputed: lowest !== highest || digestsDiffer });
+      if (highest > 0)
+        reported.push({ slot, count: highest, isDisputed: lowest !== highest || digestsDiffer, lacksDigest });
     }
   });
   return reported;

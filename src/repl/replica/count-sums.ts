@@ -3,7 +3,7 @@
  * going through their slots.
  *
  * Invariant: unless hashes collide, two replicas have equal sums for a range only if each of its slots has the same
- * count at both, and each slot with keys has the same digest.
+ * count at both, and each slot with keys has the same digest, which both know.
  */
 
 import { SLOT_COUNT } from '../../schema/slot.ts';
@@ -42,9 +42,12 @@ const MAX_DATABASES = 17;
 export class CountSums {
   private readonly counts: RowCounts;
   private readonly trees: Pick<HashTrees, 'revisions' | 'shortDigest'>;
+  private readonly unknown: number;
   private readonly byDatabase = new Map<number, RunningSums>();
 
-  constructor(counts: RowCounts, trees: CountSums['trees']) {
+  /** `unknown` stands for an unknown digest, and must differ between replicas. */
+  constructor(counts: RowCounts, trees: CountSums['trees'], unknown: number) {
+    this.unknown = unknown;
     this.counts = counts;
     this.trees = trees;
   }
@@ -82,7 +85,7 @@ export class CountSums {
       for (const database of databases) count += counts.inSlot(database, slot);
       if (count > 0) {
         total += count;
-        hash ^= hashOf(slot, count, trees.shortDigest(slot));
+        hash ^= hashOf(slot, count, trees.shortDigest(slot) || this.unknown);
       }
       running.counts[slot] = total;
       running.hashes[slot] = hash;

@@ -13,14 +13,14 @@ const SLOTS = [4, 5, 127, 128, 299, 300];
 const RANGES = [{ from: 5, end: 300 }];
 const HEAD = Object.assign(new Head(), { type: rowType.STRING, stamp: 1 });
 
-function newReplica(): { counts: RowCounts; trees: HashTrees; sums: CountSums } {
+function newReplica(unknown = 1): { counts: RowCounts; trees: HashTrees; sums: CountSums } {
   const counts = new RowCounts();
   const trees = new HashTrees({ isGone: () => false });
   for (const slot of SLOTS) {
     counts.add(0, slot, 1);
     trees.foundEmpty(slot);
   }
-  return { counts, trees, sums: new CountSums(counts, trees) };
+  return { counts, trees, sums: new CountSums(counts, trees, unknown) };
 }
 
 const CHANGES: readonly ((replica: ReturnType<typeof newReplica>, slot: number) => void)[] = [
@@ -45,7 +45,7 @@ test('what is kept by block agrees with the slots after any changes', () => {
       for (const [change, slot] of changes) {
         change(replica, slot);
         for (const database of [0, ANY_DATABASE])
-          assert.deepEqual(sums.of(RANGES, database), new CountSums(counts, trees).of(RANGES, database));
+          assert.deepEqual(sums.of(RANGES, database), new CountSums(counts, trees, 1).of(RANGES, database));
         assert.deepEqual(
           sums.of(RANGES, ANY_DATABASE).map(({ count }) => count),
           [counts.ofSlot(5) + counts.ofSlot(127), counts.ofSlot(128), counts.ofSlot(299)],
@@ -65,4 +65,11 @@ test('equal totals in different slots have different hashes', () => {
   });
   assert.equal(one?.count, other?.count);
   assert.notEqual(one?.hash, other?.hash);
+});
+
+test('two replicas that do not know the digest of a slot do not agree on it', () => {
+  const [one, other] = [newReplica(1), newReplica(2)];
+  assert.deepEqual(one.sums.of(RANGES, 0), other.sums.of(RANGES, 0));
+  for (const { trees } of [one, other]) trees.changedInBulk(5);
+  assert.notDeepEqual(one.sums.of(RANGES, 0), other.sums.of(RANGES, 0));
 });
