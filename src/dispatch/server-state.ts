@@ -110,8 +110,8 @@ export class Server extends NodeServices {
   commands: readonly AnyCommand[] = [];
   /** Commands that clients call by another name, or not at all. Undefined if there are none. */
   renamed: RenamedCommands | undefined = undefined;
-  /** Encodes a part of a long reply for a client of another node. The RESP server provides it. */
-  encodeReplies: Client['encode'] = undefined;
+  /** Encodes a part of a long reply for a client of another node. */
+  readonly encodeReplies: Client['encode'];
   /** Finds a command by the full name that clients use; set with `commands`. */
   findCommand: (name: string) => AnyCommand | undefined = () => undefined;
   /** DEBUG SET-ACTIVE-EXPIRE 0 stops the sweeper. */
@@ -137,6 +137,7 @@ export class Server extends NodeServices {
     nodeId?: string;
     /** Default: they are forgotten when the process ends. */
     values?: DurableValues;
+    encodeReplies?: Client['encode'];
   }) {
     super(options.keyspace.hooks);
     const { env, values = new PassingValues() } = options;
@@ -144,6 +145,7 @@ export class Server extends NodeServices {
     this.stalls = new Stalls(env.log);
     this.waits = new RequestWaits(env.clock);
     this.keyspace = options.keyspace;
+    this.encodeReplies = options.encodeReplies;
     this.config = options.config ?? Config.initial();
     this.machine = options.machine ?? NO_MACHINE;
     this.memoryPlan = planMemory(this.config, this.machine.memoryLimitBytes);

@@ -3,7 +3,6 @@
 import { type ClusterView, isPrompt } from '../cluster/cluster-view.ts';
 import type { Engine } from '../engine/engine.ts';
 import { type SessionLimits, defaultSessionLimits } from '../resp/limits.ts';
-import { encodeReplies } from '../resp/reply-writer.ts';
 import { RespServer } from '../resp/server.ts';
 import type { Client } from '../dispatch/client.ts';
 import type { Dispatcher } from '../dispatch/dispatch.ts';
@@ -18,7 +17,6 @@ export function newFront(
   view: () => ClusterView | undefined,
 ): RespServer<Client> {
   const { env, keyspace } = server;
-  server.encodeReplies = encodeReplies;
   return new RespServer<Client>({
     env,
     stats: server.stats.traffic,

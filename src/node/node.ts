@@ -15,6 +15,7 @@ import type { Module } from '../kernel/module.ts';
 import { archiveModule } from '../features/archive/module.ts';
 import { handoffModule } from '../wiring/handoff.ts';
 import { hasRows } from '../wiring/topology/own-rows.ts';
+import { encodeReplies } from '../resp/reply-writer.ts';
 import type { RespServer } from '../resp/server.ts';
 import type { Client } from '../dispatch/client.ts';
 import { Dispatcher } from '../dispatch/dispatch.ts';
@@ -104,7 +105,8 @@ export class Node {
     });
     this.jobs = new JobGroup(this.scheduler);
     const env = { ...options.env, jobs: this.jobs };
-    const server = new Server({ env, keyspace, config, machine, version, nodeId: identity.nodeId, values: engine });
+    const { nodeId } = identity;
+    const server = new Server({ env, keyspace, config, machine, version, nodeId, values: engine, encodeReplies });
     applyMemoryPlan(server);
     server.closure.resume();
     // This fails the start if two modules have taken the same number.
