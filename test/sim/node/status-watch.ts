@@ -27,6 +27,9 @@ const CAUSES = {
   'missing volume': '(?:@ was restarted without its data|@ serves no keys|not a member, runs at @)',
 } as const;
 
+/** A node may free enough space by itself to accept writes again. Its disk must then be named in these words. */
+const FREED_SOME = 'the disk of @ is nearly full';
+
 interface Mistake {
   readonly cause: keyof typeof CAUSES;
   readonly machine: Machine;
@@ -87,6 +90,7 @@ export class StatusWatch {
     const parts = { network: world.network.of(this.host, life), timers: life, clock: loop.clock };
     const login = { user: '', password: '' };
     const askedUs = loop.nowUs;
+    const hadRoom = new Set(world.machines.filter(hasRoom));
     const facts = await askCluster(parts, { host: machine.name, port: CLIENT_PORT }, login).catch(() => undefined);
     // The command exits with 1 if the node does not answer. The outage may also have ended meanwhile.
     if (facts === undefined || !(await this.isRefused(machine)) || !world.isOpen()) return;
@@ -98,7 +102,9 @@ export class StatusWatch {
     if (problems.length === 0) world.violation(`${machine.name} has failed for ten seconds, and its status is fine`);
     for (const mistake of old.filter((each) => this.mistakes.has(each))) {
       const address = `${mistake.machine.name}:${CLIENT_PORT}`;
-      if (!new RegExp(CAUSES[mistake.cause].replaceAll('@', address)).test(text))
+      const hasFreed = mistake.cause === 'full disk' && (hadRoom.has(mistake.machine) || hasRoom(mistake.machine));
+      const words = CAUSES[mistake.cause] + (hasFreed ? `|${FREED_SOME}` : '');
+      if (!new RegExp(words.replaceAll('@', address)).test(text))
         world.violation(`the status at ${machine.name} does not name the ${mistake.cause} of ${address}: ${text}`);
     }
   }
@@ -106,4 +112,8 @@ export class StatusWatch {
   private sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.life.after(ms, resolve));
   }
+}
+
+function hasRoom({ node }: Machine): boolean {
+  return node?.storage.engine.isFull === false;
 }
