@@ -317,7 +317,10 @@ export class Leases implements RowLeases, WorkLeases {
     if (actor === undefined) return undefined;
     const member = memberWithActor(view.topology, actor);
     if (member === undefined) return undefined;
-    return (member === view.self ? this.leaseAt(slot) !== undefined : isPrompt(view, member)) ? member : undefined;
+    if (member !== view.self) return isPrompt(view, member) ? member : undefined;
+    // After a restart, this replica may still have the journal of its former lease while it holds for another node's.
+    const state = this.leaseAt(slot)?.core.state;
+    return state === undefined || state === 'holding' ? undefined : member;
   }
 
   private leaseAt(slot: number): Lease | undefined {

@@ -216,3 +216,23 @@ scenario('a member that is no replica finds the lease of a stand-in, and relays 
   assert.equal(leased() - before, 100);
   assert.equal(await stage.ask(outsider, 'GET', '{tag}a'), '$200');
 });
+
+scenario('a restarted leaseholder does not take writes while it holds for the next one', async (seed) => {
+  const load = await LeaseLoad.open(seed);
+  const { stage } = load;
+  await load.lease(0);
+  const former = must(stage.machines[0], 'a machine');
+  former.end('killed');
+  // The others close the journal, which stays open in the copy of its holder.
+  assert.equal(await stage.ask(1, 'MSET', 'a', '5', 'b', '6'), '+OK');
+  former.start();
+  await stage.until(() => former.node !== undefined, 'it serves again');
+  await stage.loop.advance(20);
+  const { leases } = partsOf(must(former.node, 'it serves'), leasesModule);
+  const slot = slotOfRow(rowOf('a'));
+  const { replica, keeper } = clusterOf(former);
+  assert.ok(replica.journals.learn(slot) && replica.journals.leaseholderOf(slot) !== undefined);
+  for (let i = 0; i < 20; i++) void stage.begin(1, 'MSET', 'a', '1', 'b', '2');
+  await stage.until(() => leases.keeps(slot), 'it holds', 0.25);
+  assert.notEqual(leases.leaseholderOf(slot), keeper.self);
+});
