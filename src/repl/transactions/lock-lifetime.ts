@@ -21,7 +21,8 @@ export function firstLifetimeMs(remoteRttMs: number): number {
   return LOCK_MS + 3 * STEP_ROUND_TRIPS * remoteRttMs;
 }
 
-/** A transaction yields for no longer than this, whatever its timeout is. */
+/** A transaction begins attempts that yield for this share of its time, but for no longer than `MAX_PATIENT_MS`. */
+const PATIENT_SHARE = 0.4;
 const MAX_PATIENT_MS = 8 * LOCK_MS;
 
 /** A lock with a longer lifetime does not yield. Nodes of earlier releases judge it by the same figure. */
@@ -29,12 +30,13 @@ const MAX_YIELDING_MS = 12 * LOCK_MS;
 
 /**
  * Returns the lifetime of the attempt after an aborted one. A node that stalls again and again loses many attempts within a
- * second, and would then hold up the clients of the others. So its locks yield until half of the request's time is spent.
- * They yield no longer, however few attempts that were, because a node that is always slow needs the other half for one.
+ * second, and would then hold up the clients of the others. So its locks yield for a share of the request's time.
+ * A node that is always slow needs the rest to end its last such attempt, and to make one that is left alone.
  */
 export function nextLifetimeMs(lifetimeMs: number, spentMs: number, leftMs: number): number {
   const doubledMs = Math.min(2 * lifetimeMs, MAX_LOCK_MS);
-  if (spentMs >= Math.min(leftMs, MAX_PATIENT_MS)) return Math.max(doubledMs, 2 * MAX_PATIENT_MS);
+  if (spentMs >= Math.min(PATIENT_SHARE * (spentMs + leftMs), MAX_PATIENT_MS))
+    return Math.max(doubledMs, 2 * MAX_PATIENT_MS);
   return doubledMs < MAX_YIELDING_MS ? doubledMs : lifetimeMs;
 }
 

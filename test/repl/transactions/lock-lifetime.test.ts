@@ -15,9 +15,9 @@ function yieldingAttempts(attemptMs: number, timeoutMs: number): number {
   return attempts;
 }
 
-void test('a transaction yields for half its time, but for no more than four seconds', () => {
+void test('a transaction yields for two fifths of its time, but for no more than four seconds', () => {
   assert.equal(yieldingAttempts(2_500, 5_000), 1);
-  assert.equal(yieldingAttempts(1_000, 5_000), 3);
-  assert.equal(yieldingAttempts(250, 5_000), 10);
+  assert.equal(yieldingAttempts(1_000, 5_000), 2);
+  assert.equal(yieldingAttempts(250, 5_000), 8);
   assert.equal(yieldingAttempts(250, 60_000), 16);
 });
