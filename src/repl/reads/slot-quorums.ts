@@ -43,6 +43,9 @@ const LATE_BACKOFF = 3;
 /** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
 const LOCKS_AT_ONCE = 256;
 
+/** Most transactions have no more locks than this, and so need a single step. */
+const FIRST_LOCKS = 4;
+
 const NO_LOCKS: Locks = new Map();
 
 /** What one member has answered for some slots. */
@@ -161,11 +164,15 @@ export class SlotQuorums {
   }
 
   /**
-   * Resolves the locks of one transaction. The first lock is tried alone, to see whether the transaction is decided.
+   * Resolves the locks of one transaction. Only a few are tried at first, to see whether the transaction is decided.
    */
   private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
     let resolution: Resolution = 'gone';
-    for (let at = 0, count = 1; at < locks.length && resolution === 'gone'; at += count, count = LOCKS_AT_ONCE) {
+    for (
+      let at = 0, count = FIRST_LOCKS;
+      at < locks.length && resolution === 'gone';
+      at += count, count = LOCKS_AT_ONCE
+    ) {
       const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
       const ending = locks.slice(at, at + count).map(([row, lock]) => this.resolve(row, lock, deadlineMs));
       resolution = combined(await Promise.all(ending));
