@@ -265,8 +265,8 @@ export class ClusterTransactions implements TransactionDeps, OutcomeRegisters, L
 
   // --- ListedLocks -------------------------------------------------------------------------------------------------
 
-  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
-    return this.protocol.resolveLock(row, lock, deadlineMs);
+  resolveLocks(rows: readonly RowName[], lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    return this.protocol.resolveLocks(rows, lock, deadlineMs);
   }
 
   // --- for the bus -------------------------------------------------------------------------------------------------

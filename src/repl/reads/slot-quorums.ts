@@ -43,9 +43,6 @@ const LATE_BACKOFF = 3;
 /** How many of a transaction's row locks are resolved concurrently before keys are listed or counted. */
 const LOCKS_AT_ONCE = 256;
 
-/** Most transactions have no more locks than this, and so need a single step. */
-const FIRST_LOCKS = 4;
-
 const NO_LOCKS: Locks = new Map();
 
 /** What one member has answered for some slots. */
@@ -67,10 +64,10 @@ type SlotsQuestion<A> = (
  */
 export interface ListedLocks {
   /**
-   * Removes the lock from the row, and applies the transaction's write if it committed. Leaves the lock in place if the
+   * Removes a transaction's lock from the rows, and applies its writes if it committed. Leaves the lock in place if the
    * transaction is still undecided.
    */
-  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution>;
+  resolveLocks(rows: readonly RowName[], lock: RowLock, deadlineMs: number): Promise<Resolution>;
 }
 
 export class SlotQuorums {
@@ -153,40 +150,34 @@ export class SlotQuorums {
    * undecided.
    */
   private async endLocks(answers: readonly SlotsAnswer[]): Promise<Resolution> {
-    const byTransaction = new Map<string, Map<RowName, RowLock>>();
+    const byTransaction = new Map<string, { readonly lock: RowLock; readonly rows: Set<RowName> }>();
     for (const { locks } of answers) {
       for (const [row, lock] of locks) {
         const id = versionText(lock.id);
-        byTransaction.set(id, (byTransaction.get(id) ?? new Map<RowName, RowLock>()).set(row, lock));
+        const locked = byTransaction.get(id) ?? { lock, rows: new Set<RowName>() };
+        byTransaction.set(id, locked);
+        locked.rows.add(row);
       }
     }
-    return combined(await Promise.all([...byTransaction.values()].map((locks) => this.endLocksOfOne([...locks]))));
+    const ending = [...byTransaction.values()].map(({ lock, rows }) => this.endLocksOfOne([...rows], lock));
+    return combined(await Promise.all(ending));
   }
 
-  /**
-   * Resolves the locks of one transaction. Only a few are tried at first, to see whether the transaction is decided.
-   */
-  private async endLocksOfOne(locks: readonly (readonly [RowName, RowLock])[]): Promise<Resolution> {
+  private async endLocksOfOne(rows: readonly RowName[], lock: RowLock): Promise<Resolution> {
     let resolution: Resolution = 'gone';
-    for (
-      let at = 0, count = FIRST_LOCKS;
-      at < locks.length && resolution === 'gone';
-      at += count, count = LOCKS_AT_ONCE
-    ) {
-      const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
-      const ending = locks.slice(at, at + count).map(([row, lock]) => this.resolve(row, lock, deadlineMs));
-      resolution = combined(await Promise.all(ending));
-    }
+    for (let at = 0; at < rows.length && resolution === 'gone'; at += LOCKS_AT_ONCE)
+      resolution = await this.resolve(rows.slice(at, at + LOCKS_AT_ONCE), lock);
     return resolution;
   }
 
   /**
-   * Resolves one lock, and retries until the deadline. Retrying is safe because the operation is idempotent, and useful
-   * because it fails for a short time after a node has died.
+   * Resolves locks of one transaction, and retries for a round's time. Retrying is safe because the operation is idempotent,
+   * and useful because it fails for a short time after a node has died.
    */
-  private async resolve(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+  private async resolve(rows: readonly RowName[], lock: RowLock): Promise<Resolution> {
+    const deadlineMs = this.coordinator.nowMs() + ROUND_TIMEOUT_MS;
     for (;;) {
-      const resolution = await this.locks.resolveLock(row, lock, deadlineMs);
+      const resolution = await this.locks.resolveLocks(rows, lock, deadlineMs);
       if (resolution !== 'failed' || this.coordinator.nowMs() >= deadlineMs) return resolution;
       await this.backOff(2 * retryMs.REQUEST);
     }

@@ -638,7 +638,12 @@ export class Transactions {
    * Removes another transaction's lock from a row if that transaction is decided, and applies its write if it
    * committed. An undecided transaction is aborted first if its lock has expired or its node is late or gone.
    */
-  async resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+  resolveLock(row: RowName, lock: RowLock, deadlineMs: number): Promise<Resolution> {
+    return this.resolveLocks([row], lock, deadlineMs);
+  }
+
+  /** The same for several rows that one transaction has locked. Its record is read once. */
+  async resolveLocks(rows: readonly RowName[], lock: RowLock, deadlineMs: number): Promise<Resolution> {
     const { deps, counts } = this;
     counts.locksMet++;
     const decision =
@@ -647,8 +652,9 @@ export class Transactions {
         : await this.abortIfUndecided(lock, deadlineMs);
     if (decision === undefined) return 'failed';
     if (decision === 'undecided') return 'standing';
-    counts.locksEnded++;
-    return (await this.apply(row, lock, decision, deadlineMs)) ? 'gone' : 'failed';
+    counts.locksEnded += rows.length;
+    const applied = await Promise.all(rows.map((row) => this.apply(row, lock, decision, deadlineMs)));
+    return applied.includes(false) ? 'failed' : 'gone';
   }
 
   /**
