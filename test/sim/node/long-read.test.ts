@@ -86,7 +86,8 @@ async function readWhileWritten(stage: Stage, nodes: readonly number[]): Promise
     const reader = await connected(stage, index);
     const other = await connected(stage, index);
     for (const words of [
-      ['HGETALL', 'h'],
+      // A write takes about as long as the read, so one read may see none end.
+      ...Array.from({ length: 3 }, () => ['HGETALL', 'h']),
       ['HSCAN', 'h', '0', 'COUNT', '100000'],
       ['HRANDFIELD', 'h', '-100000', 'WITHVALUES'],
       ['ZRANGE', 'z', '0', '-1', 'WITHSCORES'],
