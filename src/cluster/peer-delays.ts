@@ -119,6 +119,11 @@ export class PeerDelays {
     return timing !== undefined && !timing.isAccused && !timing.news.isDiskLagging;
   }
 
+  /** Whether the peer is late, and says that its disk lags. */
+  hasLaggingDisk(name: NodeName): boolean {
+    return this.isLate(name) && this.options.peers.get(name)?.timing.news.isDiskLagging === true;
+  }
+
   /** Whether this node is late, and its log holds up a write right now. */
   get isLogStuck(): boolean {
     return this.isLate(this.options.self) && this.disk.isStuck(this.options.nowMs());

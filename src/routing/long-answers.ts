@@ -13,6 +13,7 @@
  */
 
 import { Lifetime } from '../background/lifetime.ts';
+import { LateWaits } from '../cluster/late-waits.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Peers } from '../cluster/peers.ts';
 import { Failed, method } from '../cluster/rpc.ts';
@@ -70,6 +71,7 @@ export const ANSWER_PART = method({
 export interface LongAnswersOptions {
   readonly timers: Pick<Timers, 'after'>;
   readonly peers: Pick<Peers, 'ask'>;
+  readonly view: { hasLaggingDisk(member: MemberId): boolean; onLateness(listener: () => void): void };
   self(): MemberId;
   /** It must be above all numbers that this node used before it restarted. */
   readonly firstNumber: number;
@@ -88,11 +90,17 @@ export class LongAnswers {
   private readonly options: LongAnswersOptions;
   private readonly kept = new Map<number, Kept>();
   private readonly life = new Lifetime();
+  private readonly diskWaits: LateWaits;
   private last: number;
 
   constructor(options: LongAnswersOptions) {
     this.options = options;
     this.last = options.firstNumber;
+    const { view } = options;
+    this.diskWaits = new LateWaits({
+      isLate: (member) => view.hasLaggingDisk(member),
+      onLateness: (listener) => view.onLateness(listener),
+    });
   }
 
   /** Resolves to the answer itself if it comes soon and is short, and otherwise to a ticket for it. */
@@ -109,7 +117,8 @@ export class LongAnswers {
     const { member, number } = TICKET_FORMAT.decode(ticket);
     let answer = EMPTY;
     for (let offset = 0; offset === 0 || offset < answer.length;) {
-      const part = await this.options.peers.ask(member, ANSWER_PART, { number, offset });
+      const asked = this.options.peers.ask(member, ANSWER_PART, { number, offset });
+      const part = await (offset === 0 ? this.unlessDiskLags(member, asked) : asked);
       if (part === undefined || part.length > MAX_ANSWER_BYTES) return undefined;
       if (offset === 0) answer = Buffer.allocUnsafe(part.length);
       if (part.bytes.length !== Math.min(PART_BYTES, answer.length - offset)) return undefined;
@@ -137,6 +146,15 @@ export class LongAnswers {
   close(): void {
     this.life.end();
     this.kept.clear();
+    this.diskWaits.clear();
+  }
+
+  /** A read that waits for a lagging disk is not long by itself, so another replica will answer it sooner. */
+  private unlessDiskLags(member: MemberId, asked: Promise<Part | undefined>): Promise<Part | undefined> {
+    if (this.options.view.hasLaggingDisk(member)) return Promise.resolve(undefined);
+    return new Promise(
+      (resolve) => void asked.then(this.diskWaits.until<Part | undefined>(member, undefined, resolve)),
+    );
   }
 
   private dropLater(number: number): Timer {

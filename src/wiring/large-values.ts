@@ -51,7 +51,7 @@ export const largeValuesModule = defineClusterModule({
     };
     const keeping = { peers, self: () => keeper.self, firstNumber: coordinator.newestStamp };
     const streams = new RemoteStreams({ jobs: env.jobs, ...keeping });
-    const longAnswers = new LongAnswers({ timers: env.timers, ...keeping });
+    const longAnswers = new LongAnswers({ timers: env.timers, view: keeper, ...keeping });
     peers.serve(ANSWER_PART, (request) => longAnswers.part(request));
     peers.hear(RUNNING, (notice) => running.hear(notice));
     peers.serve(STREAM, (request) => streams.answer(request));

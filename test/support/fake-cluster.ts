@@ -276,7 +276,13 @@ export class FakeNode {
         fetched: () => undefined,
       },
       streams: new RemoteStreams({ jobs: env.jobs, self: () => id, firstNumber: 0, peers }),
-      longAnswers: new LongAnswers({ timers: env.timers, self: () => id, firstNumber: 0, peers }),
+      longAnswers: new LongAnswers({
+        timers: env.timers,
+        view: { hasLaggingDisk: () => false, onLateness: () => undefined },
+        self: () => id,
+        firstNumber: 0,
+        peers,
+      }),
       changePolicies: async (change) => {
         cluster.policies = change(cluster.policies);
       },

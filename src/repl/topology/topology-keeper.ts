@@ -89,6 +89,7 @@ export interface KeeperOptions {
       | 'lateNodes'
       | 'isLate'
       | 'isOnlyBehind'
+      | 'hasLaggingDisk'
       | 'isAnyStandingBack'
       | 'standsBack'
       | 'patienceMs'
@@ -232,6 +233,10 @@ export class TopologyKeeper implements ClusterView {
 
   isOnlyBehind(id: MemberId): boolean {
     return this.bus.delays.isOnlyBehind(this.nameOf(id));
+  }
+
+  hasLaggingDisk(id: MemberId): boolean {
+    return this.bus.delays.hasLaggingDisk(this.nameOf(id));
   }
 
   silentMs(id: MemberId): number {

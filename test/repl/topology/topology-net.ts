@@ -239,6 +239,7 @@ export class TopologyNet {
         lateNodes: 0,
         isLate: () => false,
         isOnlyBehind: () => false,
+        hasLaggingDisk: () => false,
         isAnyStandingBack: false,
         standsBack: () => false,
         silentMs: () => 0,
