@@ -8,14 +8,14 @@
  *
  * Invariants:
  * - An upload succeeds only if a quorum of the row's replicas has all its parts durably.
- * - An upload sends at most one part per tick, and a replica has at most about WINDOW_PARTS full parts unanswered, or twice as many small ones.
+ * - An upload sends at most one part per tick, and a replica has no more parts unanswered than its window allows (upload-window.ts).
  */
 
 import { ByteWriter } from '../../util/byte-cursor.ts';
 import type { ClusterView } from '../../cluster/cluster-view.ts';
 import type { MemberId } from '../../cluster/member.ts';
 import { isStorageError } from '../../engine/engine-error.ts';
-import { type Env, tickEnd } from '../../env/env.ts';
+import { type Env, monotonicMs, tickEnd } from '../../env/env.ts';
 import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import type { ElementScan } from '../../keyspace/cells/element-scan.ts';
 import { elementLength } from '../../keyspace/cells/element-pack.ts';
@@ -26,6 +26,7 @@ import { putElement, putPart, type UploadName, UPLOAD } from '../replica/upload-
 import type { CompleteUpload } from '../replica/uploads.ts';
 import { type Tally, tallyOf } from '../register/quorum.ts';
 import type { Peers } from '../../cluster/peers.ts';
+import { UploadWindow } from './upload-window.ts';
 
 /** The most elements and bytes in one part of an upload. Such a part is about a millisecond of work for a node. */
 const PART_ELEMENTS = 500;
@@ -33,9 +34,6 @@ const MAX_PART_BYTES = 256 * 1024;
 
 /** The smallest limit on the size of an upload's parts, however low `cluster-copy-threshold` is set. */
 const MIN_PART_BYTES = 512;
-
-/** How many parts may be in flight to one replica. Sending several at once hides the latency of the network. */
-const WINDOW_PARTS = 4;
 
 /** How often a waiting upload checks whether its replicas are still healthy. */
 const HEALTH_CHECK_MS = 50;
@@ -48,8 +46,11 @@ const SILENT_CHECKS = 20;
 const SILENT_CHECKS_IF_LATE = 2;
 
 export interface UploaderOptions {
-  readonly env: Pick<Env, 'timers' | 'jobs' | 'log'>;
-  readonly view: Pick<ClusterView, 'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate' | 'silentMs'>;
+  readonly env: Pick<Env, 'clock' | 'timers' | 'jobs' | 'log'>;
+  readonly view: Pick<
+    ClusterView,
+    'self' | 'topology' | 'replicas' | 'isHealthy' | 'isLate' | 'silentMs' | 'patienceMs'
+  >;
   /** Returns the size in bytes above which a value is not sent in one message. */
   limit(): number;
   readonly peers: Pick<Peers, 'call'>;
@@ -70,9 +71,7 @@ export interface UploadedValue {
 /** A replica that receives an upload. */
 interface Target {
   readonly member: MemberId;
-  /** The bytes of the parts that this replica has not answered yet. Each counts as at least half a full part. */
-  unanswered: number;
-  unansweredParts: number;
+  readonly window: UploadWindow;
   /** The health checks that have found parts unanswered, since its last answer. */
   silentChecks: number;
   hasFailed: boolean;
@@ -120,8 +119,7 @@ class UploadRun {
     this.tally = tallyOf(view.replicas(slotOfRow(name.row)));
     this.targets = this.tally.members.map((member) => ({
       member,
-      unanswered: 0,
-      unansweredParts: 0,
+      window: new UploadWindow(),
       silentChecks: 0,
       hasFailed: false,
     }));
@@ -133,7 +131,7 @@ class UploadRun {
     const losses = cells && options.losses(cells.head);
     const receivers = targets.filter((target) => target !== own);
     for (let hasMore = true; hasMore;) {
-      if (!(await this.untilUnanswered((WINDOW_PARTS - 1) * this.partBytes))) return undefined;
+      if (!(await this.untilReplicasHave('room'))) return undefined;
       const part = this.newPart();
       hasMore = await this.fill(part, scan);
       this.sendTo(receivers, part);
@@ -144,14 +142,14 @@ class UploadRun {
     this.sendTo(receivers, this.newPart(uploaded));
     if (own !== undefined && cells !== undefined) {
       const upload = { row: name.row, id: name.id, epoch, generation: cells.generation, state: uploaded };
-      if (options.losses(cells.head) === losses) void options.adopt(upload).then(this.expectAnswer(own, 1));
+      if (options.losses(cells.head) === losses) void options.adopt(upload).then(this.expectAnswer(own, 0));
       else own.hasFailed = true;
     }
-    return (await this.untilUnanswered(0)) ? uploaded : undefined;
+    return (await this.untilReplicasHave('all')) ? uploaded : undefined;
   }
 
   check(): void {
-    for (const target of this.targets) if (target.unanswered > 0) target.silentChecks++;
+    for (const target of this.targets) if (target.window.unanswered > 0) target.silentChecks++;
     this.wake();
   }
 
@@ -187,24 +185,22 @@ class UploadRun {
 
   private sendTo(targets: readonly Target[], part: ByteWriter): void {
     const payload = part.written();
-    // A part of small elements has few bytes, but is as much work. A replica stores all parts that have arrived in one tick.
-    const weight = Math.max(payload.length, Math.ceil(this.partBytes / 2));
     for (const target of targets) {
       if (target.hasFailed) continue;
-      const answered = this.expectAnswer(target, weight);
+      const answered = this.expectAnswer(target, payload.length / this.partBytes);
       this.options.peers.call(target.member, UPLOAD, payload, { epoch: this.epoch }, (answer) =>
         answered(answer !== undefined),
       );
     }
   }
 
-  /** Counts `weight` as unanswered by the replica, until the returned function is called. */
-  private expectAnswer(target: Target, weight: number): (isStored: boolean) => void {
-    target.unanswered += weight;
-    target.unansweredParts++;
+  /** Counts a part as unanswered by the replica, until the returned function is called. A full part has the size 1. */
+  private expectAnswer(target: Target, size: number): (isStored: boolean) => void {
+    const { env, view } = this.options;
+    const sentMs = monotonicMs(env.clock);
+    const answered = target.window.send(size);
     return (isStored) => {
-      target.unanswered -= weight;
-      target.unansweredParts--;
+      answered(monotonicMs(env.clock) - sentMs <= view.patienceMs(target.member));
       target.silentChecks = 0;
       if (!isStored) target.hasFailed = true;
       this.wake();
@@ -212,10 +208,10 @@ class UploadRun {
   }
 
   /**
-   * Waits until each replica that has not failed has at most `most` bytes unanswered. Resolves to false if so many
-   * replicas have failed that no quorum can store the upload.
+   * Waits until each replica that has not failed has room for another part, or has answered all parts. Resolves to false if so
+   * many replicas have failed that no quorum can store the upload.
    */
-  private async untilUnanswered(most: number): Promise<boolean> {
+  private async untilReplicasHave(what: 'room' | 'all'): Promise<boolean> {
     const { tally, targets } = this;
     const { view } = this.options;
     for (;;) {
@@ -230,11 +226,13 @@ class UploadRun {
         target.hasFailed = true;
         failed = without;
       }
-      const awaited = targets.filter(({ hasFailed, unanswered }) => !hasFailed && unanswered > most);
+      const awaited = targets.filter(
+        ({ hasFailed, window }) => !hasFailed && (what === 'all' ? window.unanswered > 0 : window.isFull),
+      );
       // The failure detector takes longer than the write may wait, if only the link to such a replica is cut.
-      const areSilent = awaited.every(({ member, silentChecks, unansweredParts }) => {
+      const areSilent = awaited.every(({ member, silentChecks, window }) => {
         // A replica that owes only the last answer loses nothing, since it can install the value while its fsync is running.
-        if (most === 0 && unansweredParts === 1) return true;
+        if (what === 'all' && window.unanswered === 1) return true;
         if (!view.isLate(member)) return silentChecks >= SILENT_CHECKS;
         // Each upload would otherwise give a paused replica that time anew.
         return Math.max(silentChecks, view.silentMs(member) / HEALTH_CHECK_MS) >= SILENT_CHECKS_IF_LATE;
