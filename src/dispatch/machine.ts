@@ -59,6 +59,8 @@ export interface Machine {
   memory(): { residentBytes: number; heapBytes: number; heapTotalBytes: number; externalBytes: number };
   /** Runs a full garbage collection, which takes some 100 ms. */
   collect(): void;
+  /** Begins a full garbage collection that runs beside the event loop. */
+  beginCollection(): void;
   /** Makes malloc return its free memory to the operating system. */
   trim(): void;
   /**
@@ -86,6 +88,7 @@ export const NO_MACHINE: Machine = {
   bootId: 'none',
   memory: () => ({ residentBytes: 0, heapBytes: 0, heapTotalBytes: 0, externalBytes: 0 }),
   collect: () => {},
+  beginCollection: () => {},
   trim: () => {},
   cpu: () => ({ userUs: 0, systemUs: 0 }),
   mainThreadCpu: () => undefined,

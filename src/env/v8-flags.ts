@@ -102,6 +102,21 @@ export function collectGarbage(): void {
   collector()();
 }
 
+/** V8 begins a collection when the buffers of a thread have grown by 64 MiB since the last one. */
+const PROVOKING_BYTES = 80 * 2 ** 20;
+
+/**
+ * Has V8 begin a full collection in its helper threads, which stops this thread for a fifth as long as `collectGarbage`.
+ * Node.js has no call for that. The buffer that provokes it is never touched, and so takes only addresses.
+ */
+export function beginCollection(): void {
+  try {
+    void new ArrayBuffer(PROVOKING_BYTES);
+  } catch {
+    // V8 has collected all garbage before it has refused the buffer.
+  }
+}
+
 /** Collects only the young generation, which takes as long as its few live objects do. */
 export function collectYoungGarbage(): void {
   collector()({ type: 'minor' });

@@ -6,7 +6,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { Machine, MachineShard } from '../dispatch/machine.ts';
 import { readBootId, readFileLimit, readThreadCpu } from '../env/boot.ts';
 import { linux, whyNoKoffi } from '../env/linux.ts';
-import { collectGarbage } from '../env/v8-flags.ts';
+import { beginCollection, collectGarbage } from '../env/v8-flags.ts';
 import { readCgroupMemory } from '../env/cores.ts';
 import type { HeapGauge } from '../util/budget.ts';
 import { heapLimitOf } from './heap-limit.ts';
@@ -40,6 +40,7 @@ export function readMachine(supervisor: string, budgetBytes = 0, shard?: Machine
     bootId: readBootId(),
     memory: readMemory,
     collect: collectGarbage,
+    beginCollection,
     trim: () => linux()?.trimMalloc(),
     runTool,
     cpu() {

@@ -11,8 +11,14 @@ import type { Machine } from '../../dispatch/machine.ts';
 
 export const GOVERNOR_INTERVAL_MS = 100;
 
-/** A full garbage collection stops all clients, so it is forced only above this multiple of the budget. */
+/** A full garbage collection takes processor time from the clients, so it is begun only above this multiple of the budget. */
 const COLLECT_ABOVE = 1.1;
+
+/** A collection has usually ended after so many checks. */
+const COLLECTION_CHECKS = 5;
+
+/** At most one collection begins in so many checks. */
+const COLLECTION_PERIOD = 50;
 
 /** Within the budget, the caches grow by this part of their planned size in each check. */
 const GROWTH = 0.01;
@@ -20,7 +26,7 @@ const GROWTH = 0.01;
 /** Smaller caches would save little and slow down every read. */
 const MIN_CACHE_PART = 0.25;
 
-/** A remedy waits this many times as long as it took, so that it delays too few requests to show in their p99. */
+/** A trim waits this many times as long as it took, so that it delays too few requests to show in their p99. */
 const PAUSE_FACTOR = 200;
 
 /**
@@ -30,7 +36,7 @@ const PAUSE_FACTOR = 200;
 const ROUTINE_TRIM_MS = 60_000;
 
 export interface GovernorOptions {
-  readonly machine: Pick<Machine, 'memory' | 'collect' | 'trim'>;
+  readonly machine: Pick<Machine, 'memory' | 'beginCollection' | 'trim'>;
   readonly clock: Pick<Clock, 'monotonicUs'>;
   readonly budgetBytes: number;
   /** The planned size of the caches that `scaleCaches` limits to a part of it. */
@@ -42,22 +48,30 @@ export class MemoryGovernor {
   readonly #options: GovernorOptions;
   #cachePart = 1;
   #checks = 0;
-  readonly #notBeforeMs = { trim: 0, collect: 0 };
+  #checksSinceCollection = COLLECTION_PERIOD;
+  #nextTrimMs = 0;
 
   constructor(options: GovernorOptions) {
     this.#options = options;
   }
 
   check(): void {
-    const { budgetBytes, cacheBytes } = this.#options;
+    const sinceCollection = ++this.#checksSinceCollection;
     if (this.#usage() <= 1) {
       this.#scale(this.#cachePart + GROWTH);
-      if (++this.#checks % (ROUTINE_TRIM_MS / GOVERNOR_INTERVAL_MS) === 0) this.#apply('trim');
-      return;
+      if (++this.#checks % (ROUTINE_TRIM_MS / GOVERNOR_INTERVAL_MS) === 0) this.#trimIfRested();
+    } else if (sinceCollection === COLLECTION_CHECKS) this.#shrinkCaches();
+    else {
+      this.#trimIfRested();
+      if (sinceCollection < COLLECTION_PERIOD || this.#usage() <= COLLECT_ABOVE) return;
+      this.#checksSinceCollection = 0;
+      this.#options.machine.beginCollection();
     }
-    this.#apply('trim');
-    if (this.#usage() <= COLLECT_ABOVE || !this.#apply('collect')) return;
-    this.#options.machine.trim();
+  }
+
+  #shrinkCaches(): void {
+    const { machine, budgetBytes, cacheBytes } = this.#options;
+    machine.trim();
     const excessBytes = (this.#usage() - 1) * budgetBytes;
     if (excessBytes > 0) this.#scale(this.#cachePart - excessBytes / cacheBytes);
   }
@@ -67,14 +81,12 @@ export class MemoryGovernor {
     return this.#options.machine.memory().residentBytes / this.#options.budgetBytes;
   }
 
-  /** Returns false if the remedy was used too recently. */
-  #apply(remedy: 'trim' | 'collect'): boolean {
+  #trimIfRested(): void {
     const { machine, clock } = this.#options;
     const startMs = monotonicMs(clock);
-    if (startMs < this.#notBeforeMs[remedy]) return false;
-    machine[remedy]();
-    this.#notBeforeMs[remedy] = startMs + PAUSE_FACTOR * (monotonicMs(clock) - startMs);
-    return true;
+    if (startMs < this.#nextTrimMs) return;
+    machine.trim();
+    this.#nextTrimMs = startMs + PAUSE_FACTOR * (monotonicMs(clock) - startMs);
   }
 
   #scale(wanted: number): void {
