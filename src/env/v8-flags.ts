@@ -111,7 +111,7 @@ const PROVOKING_BYTES = 80 * 2 ** 20;
  */
 export function beginCollection(): void {
   try {
-    void new ArrayBuffer(PROVOKING_BYTES);
+    Buffer.alloc(PROVOKING_BYTES);
   } catch {
     // V8 has collected all garbage before it has refused the buffer.
   }
