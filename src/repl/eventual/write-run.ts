@@ -202,7 +202,7 @@ export class WriteRun implements Run {
   private judge(isLate: boolean): void {
     const { levels, tally } = this;
     const isAnswered = tally.isAll(this.written | this.refused | this.missed);
-    const mayRetry = this.refused !== 0 && this.tries < MAX_TRIES;
+    const mayRetry = this.refused !== 0 && this.tries < MAX_TRIES && !isLate;
     // Reads do not see hints. So a write that is so far stored only in hints keeps waiting for a replica to accept it,
     // until every replica has failed or the time is up.
     const awaitsReplica = this.written === this.hinted && !isLate && (!isAnswered || mayRetry);

@@ -399,6 +399,9 @@ class Scene extends SimCluster {
       SETTLING_MS,
       'a client hangs',
     );
+    // A client gives up by itself, so a write that its node never ends would otherwise show only in a backup.
+    const haveEnded = (): boolean => this.machines.every(({ node }) => (node?.server.rows?.writes.underWay ?? 0) === 0);
+    await this.until(haveEnded, SETTLING_MS, 'a write never ends');
   }
 
   /** Nodes that were joining get in. */
