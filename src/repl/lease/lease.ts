@@ -406,6 +406,7 @@ export class Lease {
       covers: has,
       past: () => this.past,
       isSuperseded: () => this.isSuperseded,
+      stillCovers: (slot) => !this.span.isWide || replica.journals.spans.at(home)?.has(slot) === true,
       mayPutOffRepair: (slot) => {
         const { current, incoming } = view.replicas(slot);
         return incoming.length === 0 && !current.every((member) => view.isHealthy(member));

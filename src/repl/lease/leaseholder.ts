@@ -12,7 +12,7 @@
 import { assert, must } from '../../util/assert.ts';
 import { pushAll, unshiftAll } from '../../util/arrays.ts';
 import type { RowTask, WriteInterest } from '../coordinator/row-tasks.ts';
-import { journalRowOf, type RowName } from '../../keyspace/rows/row-name.ts';
+import { journalRowOf, type RowName, slotOfRow } from '../../keyspace/rows/row-name.ts';
 import type { ChangeOutcome } from '../register/register-deps.ts';
 import { equalVersions, type Version, ZERO_VERSION } from '../../keyspace/versions/version.ts';
 import type { Writes } from '../register/row-writes.ts';
@@ -53,6 +53,8 @@ export interface LeaseholderDeps extends NoticeDeps, RoundDeps {
   past(): readonly PastJournal[];
   /** Whether this node's replica has seen the lease's journal closed or replaced. */
   isSuperseded(): boolean;
+  /** Whether the current topology would still give the slot to this lease. */
+  stillCovers(slot: number): boolean;
   /** Gives a write to this node's `Coordinator`, which proposes it. */
   submit(row: RowName, task: RowTask, deadlineMs: number): void;
   /** Whether the work is a reason to keep the lease. That of a sole replica's own clients is faster without one. */
@@ -243,10 +245,16 @@ export class Leaseholder {
     assert(round === this.round, 'only the current round ends');
     const { deps } = this;
     if (outcome.kind === 'done' && !round.isUntraceable) this.onChosen(round);
-    else if (outcome.kind === 'uncertain' && !round.isInDoubt && !deps.isSuperseded()) {
+    else if (outcome.kind === 'uncertain' && !round.isInDoubt && this.mayRepeat(round)) {
       round.isInDoubt = true;
       deps.atTickEnd(() => deps.submit(this.journalRow, round, round.deadlineMs));
     } else this.onFailed(round, outcome.kind === 'done' || round.isInDoubt ? UNCERTAIN : outcome);
+  }
+
+  /** The replicas accept an entry for a slot that has begun to move only from a revocation, which should not wait. */
+  private mayRepeat({ rows }: JournalRound): boolean {
+    const { deps } = this;
+    return !deps.isSuperseded() && [...(rows?.writes.keys() ?? [])].every((row) => deps.stillCovers(slotOfRow(row)));
   }
 
   /** Each write that ends as `uncertain` here finds its own outcome in the lineage (forwarding/outcome-finder.ts). */
