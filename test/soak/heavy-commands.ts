@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { type Request, times } from '../bench/patterns/pattern.ts';
 import type { Prng } from '../sim/prng.ts';
 import { type Client, insist, unavailable } from './client.ts';
+import type { Timeline } from './timeline.ts';
 
 /** Half of this is still a long write. */
 const SIZE = 30_000;
@@ -32,8 +33,8 @@ const JOBS: readonly (readonly [keyof typeof FILLS, string, reply: number])[] = 
   ['zset', 'ZUNIONSTORE K 1 K WEIGHTS 2', SIZE],
 ];
 
-/** Returns false if a fault has interrupted it. Each call has its own keys, which an uncertain write may still change later. */
-export async function runHeavyCommand(client: Client, random: Prng): Promise<boolean> {
+/** Each call has its own keys, which an uncertain write may still change later. */
+export async function runHeavyCommand(client: Client, random: Prng, timeline: Timeline): Promise<void> {
   const [type, line, expected] = random.pick(JOBS);
   const name = `heavy:${random.word()}`;
   const keys = new Map([
@@ -45,12 +46,12 @@ export async function runHeavyCommand(client: Client, random: Prng): Promise<boo
       const ids = times(PART, (i) => from + i);
       await client.call(...FILLS[type](name, ids));
     }
+    timeline.note(`  ${line}`);
     const reply = await client.call(...line.split(' ').map((word) => keys.get(word) ?? word));
     assert.equal(Array.isArray(reply) ? reply.length : reply, expected, line);
-    return true;
+    timeline.count('checks: heavy commands');
   } catch (error) {
     unavailable(error);
-    return false;
   } finally {
     await insist(() => client.call('DEL', ...keys.values()));
     client.close();

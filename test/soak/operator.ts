@@ -77,9 +77,7 @@ export class Operator {
       chore('moment', () => backups.restoreMoment(random.next())),
       chore('verify', () => backups.verify()),
       chore('rotate key', () => backups.rotateKey(random.pick(['SIGTERM', 'SIGKILL']))),
-      chore('heavy command', async () => {
-        if (await runHeavyCommand(this.application.newClient(), random)) site.timeline.count('checks: heavy commands');
-      }),
+      chore('heavy command', () => runHeavyCommand(this.application.newClient(), random, site.timeline)),
       chore('policy', () => this.togglePolicy(random.pick(POLICIES))),
       chore('password', () =>
         site.ask(site.veteran, 'ACL', 'SETUSER', 'app', 'resetpass', `>${PASSWORD}`, `>${random.word()}`),

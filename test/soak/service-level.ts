@@ -13,6 +13,9 @@ const READ_SHARE = 0.8;
 const VALUE = text(1_000);
 const WINDOW_MS = 1000 * WINDOW_SECONDS;
 
+/** By then, the requests of a window have been answered or have timed out. */
+const LOGGED_AFTER_WINDOWS = 3;
+
 /** A burst is too much load on purpose. */
 const UNJUDGED_STEPS = [...INTERRUPTIONS, 'burst'];
 
@@ -36,24 +39,33 @@ export class ServiceLevel {
     for (let i = 0; i < CLIENTS; i++) application.repeat(WEIGHT, (client, dueMs) => this.step(client, dueMs));
   }
 
-  /** Returns the windows between these times that no fault or burst has touched, and logs each with the steps in it. */
+  /** Returns the windows between these times that no fault or burst has touched. */
   undisturbed(fromMs: number, untilMs: number): SoakWindow[] {
+    return [...this.windows.keys()]
+      .flatMap((number) => this.ifUndisturbed(number) ?? [])
+      .filter(({ startMs }) => startMs >= fromMs && startMs + WINDOW_MS <= untilMs);
+  }
+
+  private ifUndisturbed(number: number): SoakWindow | undefined {
+    const startMs = number * WINDOW_MS;
+    const found = this.windows.get(number);
     const { timeline } = this.application.site;
-    const found: SoakWindow[] = [];
-    for (const [number, { latenciesMs, isWrite, hasFailed }] of this.windows) {
-      const [startMs, endMs] = [number * WINDOW_MS, (number + 1) * WINDOW_MS];
-      if (startMs < fromMs || endMs > untilMs || timeline.wasDisturbed(startMs, UNJUDGED_STEPS, endMs)) continue;
-      const requests = {
-        latenciesMs: Float32Array.from(latenciesMs),
-        isWrite: Uint8Array.from(isWrite),
-        hasFailed: Uint8Array.from(hasFailed),
-      };
-      const window = { startMs, ...windowOf(requests, 0, latenciesMs.length) };
-      found.push(window);
-      const steps = timeline.between(startMs, endMs).map(({ name }) => name);
-      timeline.append('windows', JSON.stringify({ ...window, steps }));
-    }
-    return found;
+    if (found === undefined || timeline.wasDisturbed(startMs, UNJUDGED_STEPS, startMs + WINDOW_MS)) return undefined;
+    const requests = {
+      latenciesMs: Float32Array.from(found.latenciesMs),
+      isWrite: Uint8Array.from(found.isWrite),
+      hasFailed: Uint8Array.from(found.hasFailed),
+    };
+    return { startMs, ...windowOf(requests, 0, requests.latenciesMs.length) };
+  }
+
+  /** Logs the window with the steps in it, so that a run can be followed, and one that is killed leaves its windows. */
+  private log(number: number): void {
+    const window = this.ifUndisturbed(number);
+    if (window === undefined) return;
+    const { timeline } = this.application.site;
+    const steps = timeline.between(window.startMs, window.startMs + WINDOW_MS).map(({ name }) => name);
+    timeline.append('windows', JSON.stringify({ ...window, steps }));
   }
 
   private async step(client: Client, dueMs: number): Promise<void> {
@@ -64,6 +76,7 @@ export class ServiceLevel {
       (error: unknown) => Boolean(unavailable(error)),
     );
     const number = Math.floor(dueMs / WINDOW_MS);
+    if (!this.windows.has(number)) this.log(number - LOGGED_AFTER_WINDOWS);
     const requests = this.windows.get(number) ?? { latenciesMs: [], isWrite: [], hasFailed: [] };
     this.windows.set(number, requests);
     requests.latenciesMs.push(performance.now() - dueMs);
