@@ -18,6 +18,8 @@ export interface DelayView {
   isLate(id: MemberId): boolean;
   /** Whether the member counts as late only because it is catching up, and so answers as promptly as usual. */
   isOnlyBehind(id: MemberId): boolean;
+  /** Whether the member is late, and says that its disk lags. */
+  hasLaggingDisk(id: MemberId): boolean;
   /**
    * Whether another member counts itself as late, and so declines forwarded writes. That is no reason to do without it in
    * other ways, since it may only have the word of a single peer.

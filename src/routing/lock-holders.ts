@@ -16,8 +16,14 @@ import { yieldsWhenLate } from '../repl/transactions/lock-lifetime.ts';
 import type { Holders } from '../repl/transactions/lock-waiters.ts';
 import { type Clock, stampMs } from '../env/env.ts';
 
+/** A transaction seldom needs the disk of its own node, so it gets the time to commit although that disk lags. */
+const LAGGING_DISK_GRACE_MS = 100;
+
 export class LockHolders implements Holders {
-  private readonly view: Pick<ClusterView, 'topology' | 'isHealthy' | 'isLate' | 'isOnlyBehind' | 'probe'>;
+  private readonly view: Pick<
+    ClusterView,
+    'topology' | 'isHealthy' | 'isLate' | 'isOnlyBehind' | 'hasLaggingDisk' | 'probe'
+  >;
   private readonly own: Pick<Coordinator, 'actor' | 'earlierStamp'>;
   private readonly clock: Pick<Clock, 'wallMs' | 'stampMs'>;
   /** The stamp time at which each node last became reachable, keyed by the node id that its versions carry. */
@@ -49,7 +55,8 @@ export class LockHolders implements Holders {
     if (node === undefined || !this.view.isHealthy(node)) return true;
     // A node that is catching up ends its transactions in time, and its clients would starve if each were aborted.
     const isSlow = this.view.isLate(node) && !this.view.isOnlyBehind(node);
-    return (isSlow && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
+    const isSpared = isSlow && this.view.hasLaggingDisk(node) && this.ageMs(lock) < LAGGING_DISK_GRACE_MS;
+    return (isSlow && !isSpared && yieldsWhenLate(lock)) || msOfStamp(stamp) < (this.reachedMs.get(actor) ?? 0);
   }
 
   ageMs({ id }: RowLock): number {

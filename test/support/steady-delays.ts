@@ -15,6 +15,10 @@ export class SteadyDelays implements DelayView {
     return false;
   }
 
+  hasLaggingDisk(): boolean {
+    return false;
+  }
+
   isOnlyBehind(): boolean {
     return false;
   }
