@@ -13,6 +13,7 @@
  */
 
 import { Lifetime } from '../background/lifetime.ts';
+import type { DelayView } from '../cluster/cluster-view.ts';
 import { LateWaits } from '../cluster/late-waits.ts';
 import type { MemberId } from '../cluster/member.ts';
 import type { Peers } from '../cluster/peers.ts';
@@ -71,7 +72,7 @@ export const ANSWER_PART = method({
 export interface LongAnswersOptions {
   readonly timers: Pick<Timers, 'after'>;
   readonly peers: Pick<Peers, 'ask'>;
-  readonly view: { hasLaggingDisk(member: MemberId): boolean; onLateness(listener: () => void): void };
+  readonly view: Pick<DelayView, 'hasLaggingDisk' | 'onLateness'>;
   self(): MemberId;
   /** It must be above all numbers that this node used before it restarted. */
   readonly firstNumber: number;
