@@ -8,7 +8,7 @@ import { followLoopDelay } from '../env/http-page.ts';
 import { linux } from '../env/linux.ts';
 import { lockDirectory } from '../env/lock.ts';
 import { createNodeEnv } from '../env/node-env.ts';
-import { tuneV8 } from '../env/v8-flags.ts';
+import { optimizeEarly, tuneV8 } from '../env/v8-flags.ts';
 import { offload } from '../keyspace/rows/offload.ts';
 import { budget } from '../util/budget.ts';
 import { Node } from '../node/node.ts';
@@ -75,6 +75,7 @@ export async function startNodeProcess(options: NodeProcessOptions): Promise<Nod
         options.exit(failed ? 1 : 0);
       },
     });
+    optimizeEarly(() => node.requests);
     const loopDelay = config.get('metrics-port') === 0 ? undefined : followLoopDelay();
     return {
       node,

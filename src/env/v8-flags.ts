@@ -6,12 +6,16 @@ import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
+const IS_NODE_20 = process.versions.node.startsWith('20.');
+
 /** Bytecode that a function runs before V8 considers optimizing it: at first, and V8's own figure. */
 const EAGER_BUDGET = 12_000;
 const USUAL_BUDGET = 67_584;
 
 /** Seconds under load after which all that runs once a tick is optimized. */
 const WARM_SECONDS = 10;
+/** Fewer requests in a second, such as a monitor's, are no load. */
+const LOAD_REQUESTS = 100;
 
 /** Node.js 20 starts its threads in this order: the main thread, a timer thread, and V8's helpers. */
 const FIRST_HELPER = 2;
@@ -39,24 +43,30 @@ export function tuneV8(budgetBytes: number): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
   // The code for a failover runs too rarely for V8 to keep it, and clients would wait while it is compiled again.
   if (budgetBytes >= SMALL_BUDGET_BYTES) setFlagsFromString('--no-flush-bytecode');
-  // Later versions of V8 have a tier for that.
-  if (process.versions.node.startsWith('20.')) optimizeEarly();
-  // They also keep 4 kB of each script that was compiled, and some clients send a new one with every request.
+  if (IS_NODE_20) lowerHelperPriority();
+  // Later versions of V8 keep 4 kB of each script that was compiled, and some clients send a new one with every request.
   else setFlagsFromString('--no-compilation-cache');
 }
 
 /**
- * What runs once a tick would be optimized only after tens of thousands of requests. Once it is, the same eagerness
- * would go on to compile what hardly ever runs, with a tenth of the node's processor time.
+ * What runs once a tick would be optimized only after tens of thousands of requests. So V8 becomes eager when requests begin
+ * to arrive. Before that, it would compile whatever the start or one long command touches, which costs more than it saves.
+ * Once the node is warm, it would go on to compile what hardly ever runs, with a tenth of the node's processor time.
+ * `requests` returns how many the node has served.
  */
-function optimizeEarly(): void {
-  setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
-  lowerHelperPriority();
+export function optimizeEarly(requests: () => number): void {
+  // Later versions of V8 have a tier for that.
+  if (!IS_NODE_20) return;
+  let isEager = false;
   let busySeconds = 0;
-  let before = performance.eventLoopUtilization();
+  let before = { requests: 0, loop: performance.eventLoopUtilization() };
   const timer = setInterval(() => {
-    if (performance.eventLoopUtilization(before).utilization > 0.25) busySeconds++;
-    before = performance.eventLoopUtilization();
+    if (isEager && performance.eventLoopUtilization(before.loop).utilization > 0.25) busySeconds++;
+    if (!isEager && requests() - before.requests >= LOAD_REQUESTS) {
+      isEager = true;
+      setFlagsFromString(`--interrupt-budget=${EAGER_BUDGET}`);
+    }
+    before = { requests: requests(), loop: performance.eventLoopUtilization() };
     if (busySeconds < WARM_SECONDS) return;
     setFlagsFromString(`--interrupt-budget=${USUAL_BUDGET}`);
     clearInterval(timer);

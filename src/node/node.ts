@@ -93,12 +93,16 @@ export class Node {
     }
   }
 
+  /** The commands of its own clients, and the messages that it has got as a replica for those of other nodes. */
+  get requests(): number {
+    return this.server.stats.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0);
+  }
+
   private constructor(options: NodeOptions, storage: NodeStorage) {
     const { config, machine, version, modules = MODULES } = options;
     const { engine, keyspace, identity } = storage;
     this.scheduler = new Scheduler(options.env, {
-      requests: () =>
-        server.stats.commandsRun + (this.modules.partsOf(replicaEndpointModule)?.endpoint.clientMessages ?? 0),
+      requests: () => this.requests,
       waits: () => server.observer.waitSums,
       isOverloaded: () => this.front.admission.waiting > 0,
       writeDelayMs: () => engine.writeDelayMs,
