@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from 'node:tls';
+import { connect, type TLSSocket } from 'node:tls';
 import type { Connection, Request } from '../bench/patterns/pattern.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { RespError, type RespValue } from '../support/resp-decoder.ts';
@@ -19,6 +19,9 @@ const UNCERTAIN = /^UNCERTAIN\b/;
 const PATIENCE_MS = 90_000;
 const RETRY_MS = 200;
 const CONNECTION_LIFE_MS = 30_000;
+
+/** Only a long reply arrives in larger pieces. */
+const SHORT_BYTES = 8 * 1024;
 
 /** A failure that a fault may cause. */
 export class Unavailable extends Error {
@@ -118,12 +121,22 @@ export class Client implements Connection {
     this.host = this.options.chooseHost();
     const socket = connect({ ...trusted, host: this.host, port: TLS_PORT, servername: 'node' }).setNoDelay();
     const client = new RawClient(socket, 'text');
+    readInSlices(socket);
     const reply = await once(socket, 'secureConnect')
       .then(() => client.call('AUTH', this.options.user, PASSWORD))
       .catch(() => Promise.reject(new Unavailable('disconnected', false)));
     if (reply instanceof RespError) throw new Error(`${this.host} refuses ${this.options.user}: ${reply.message}`);
     return client;
   }
+}
+
+/** All clients share one event loop, so the time to decode one long reply would count as the latency of the others. */
+function readInSlices(socket: TLSSocket): void {
+  socket.on('data', ({ length }: Buffer) => {
+    if (length <= SHORT_BYTES) return;
+    socket.pause();
+    setImmediate(() => socket.resume());
+  });
 }
 
 function textOf(requests: readonly Request[]): string {
