@@ -13,7 +13,13 @@
 
 import { nextAtOnce } from '../commands/sliced.ts';
 import { CellsAhead } from '../keyspace/cells/cells-ahead.ts';
-import { CELLS_PER_SLICE, type LongChange, type Made, type Slices } from '../keyspace/cells/long-change.ts';
+import {
+  CELLS_PER_SLICE,
+  type LongChange,
+  type Made,
+  REWRITTEN_SHARE,
+  type Slices,
+} from '../keyspace/cells/long-change.ts';
 import { LeavesPath, type LongCall, type LongHost } from '../keyspace/cells/long-host.ts';
 import type { LongWrite } from '../keyspace/cells/long-write.ts';
 import type { Keyspace } from '../keyspace/rows/keyspace.ts';
@@ -46,7 +52,7 @@ export class LongPaths implements LongHost<View> {
     const { write, given } = this;
     if (write === undefined) {
       const isCertain = change.visits > view.mostInPlace(elementsOf(view));
-      if (isCertain || isLong(view, change.make(CellsAhead.discarding(this.keyspace.store)))) this.leave();
+      if (isCertain || this.isLong(view, change.make(CellsAhead.discarding(this.keyspace.store)))) this.leave();
     } else if (given.hasGuessed) {
       // The transaction locks the keys that it has guessed, and runs again.
       given.missed ??= new Set();
@@ -55,7 +61,7 @@ export class LongPaths implements LongHost<View> {
   }
 
   takeRead(view: View, slices: Slices<unknown>): void {
-    if (this.isShared && elementsOf(view) > this.keyspace.mostAtOnce && isLong(view, slices)) this.leave();
+    if (this.isShared && elementsOf(view) > this.keyspace.mostAtOnce && this.isLong(view, slices)) this.leave();
   }
 
   takeUnsliced(): void {
@@ -72,6 +78,23 @@ export class LongPaths implements LongHost<View> {
     return this.write === undefined && !this.mayReadAtOnce;
   }
 
+  /**
+   * Runs the slices for as long as a command may take. That grows with its collections, because the client's node may have to
+   * fetch all of them. Beyond that share of them, the time counts too, because a slow or newly started node takes far longer for a slice.
+   * Throws `Miss`.
+   */
+  private isLong(view: View, slices: Slices<unknown>): boolean {
+    const elements = elementsOf(view);
+    // Whether an eventual write needs a majority must not depend on the load.
+    const untimed = this.given.isEventual ? Infinity : elements / REWRITTEN_SHARE;
+    for (let visited = 0; visited < view.mostInPlace(elements); visited += CELLS_PER_SLICE) {
+      if (visited > untimed && this.limit.isOver()) break;
+      if (nextAtOnce(slices).done === true) return false;
+    }
+    slices.return(undefined);
+    return true;
+  }
+
   private leave(): void {
     // The client's node must know writes in parts. Only an upload needs the feature to be on.
     if (this.keyspace.features.isAvailable('string-pieces')) throw new LeavesPath();
@@ -81,17 +104,6 @@ export class LongPaths implements LongHost<View> {
   private mayUpload(): boolean {
     return this.keyspace.features.refusal('string-pieces') === undefined;
   }
-}
-
-/**
- * Runs the slices for as long as a command may take. That grows with its collections, because the client's node may have to
- * fetch all of them. Throws `Miss`.
- */
-function isLong(view: View, slices: Slices<unknown>): boolean {
-  for (let left = view.mostInPlace(elementsOf(view)); left > 0; left -= CELLS_PER_SLICE)
-    if (nextAtOnce(slices).done === true) return false;
-  slices.return(undefined);
-  return true;
 }
 
 function elementsOf(view: View): number {

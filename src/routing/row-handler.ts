@@ -193,7 +193,7 @@ export class RowHandler {
     this.given = new GivenRows(policies);
     this.view = new GivenView(keyspace, keyspace.store, this.given);
     this.large = new LargeValues(keyspace, copyThreshold);
-    this.timeLimit = new TimeLimit(server.machine);
+    this.timeLimit = new TimeLimit(server.machine, server.env.clock);
     this.longPaths = new LongPaths(keyspace, this.given, this.timeLimit);
     this.watchedStreams = watchedStreams;
     this.server = server;

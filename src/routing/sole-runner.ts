@@ -76,9 +76,9 @@ export class SoleRunner implements SolePath, RowGuard {
   private readonly names: RowName[] = [];
 
   constructor(deps: SoleRunnerDeps) {
-    const { keyspace, machine, hooks } = deps.server;
+    const { keyspace, machine, hooks, env } = deps.server;
     this.deps = deps;
-    this.timeLimit = new TimeLimit(machine);
+    this.timeLimit = new TimeLimit(machine, env.clock);
     this.view = keyspace.newView(this);
     this.view.long = new LongPaths(keyspace, new GivenRows(), this.timeLimit);
     this.together = hooks.use(USED_TOGETHER);

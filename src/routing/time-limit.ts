@@ -1,6 +1,7 @@
-/** Tells when scripts, or the commands of an EXEC, have taken too long for a path that other clients share. */
+/** Tells when scripts, the commands of an EXEC, or slices that are tried have taken too long for a path that other clients share. */
 
 import type { Machine } from '../dispatch/machine.ts';
+import type { Clock } from '../env/env.ts';
 
 /** A run that is given up is made again in parts, so a limit near the usual time of a script would only add work. */
 const LIMIT_US = 15_000;
@@ -10,11 +11,13 @@ const BRIEF_US = 2_000;
 
 export class TimeLimit {
   private readonly machine: Pick<Machine, 'cpu'>;
+  private readonly clock: Clock;
   private startUs: number | undefined = undefined;
   /** The processor's time when the run had lasted `BRIEF_US`. */
   private cpuUs: number | undefined = undefined;
 
-  constructor(machine: Pick<Machine, 'cpu'>) {
+  constructor(machine: Pick<Machine, 'cpu'>, clock: Clock) {
+    this.clock = clock;
     this.machine = machine;
   }
 
@@ -23,7 +26,7 @@ export class TimeLimit {
   }
 
   /** The time counts from the first call. Time in which the process did not run would only add load to a busy machine. */
-  isOver(nowUs: number): boolean {
+  isOver(nowUs = this.clock.monotonicUs()): boolean {
     const elapsedUs = nowUs - (this.startUs ??= nowUs);
     if (elapsedUs < BRIEF_US) return false;
     this.cpuUs ??= this.usedUs();

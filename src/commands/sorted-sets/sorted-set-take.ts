@@ -7,7 +7,7 @@ import type { CellsAhead } from '../../keyspace/cells/cells-ahead.ts';
 import { keyAfter } from '../../keyspace/cells/elements.ts';
 import type { TagRange } from '../../keyspace/cells/element-steps.ts';
 import { rowType } from '../../keyspace/rows/head.ts';
-import { LongChange } from '../../keyspace/cells/long-change.ts';
+import { LONG_ELEMENTS, LongChange } from '../../keyspace/cells/long-change.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { KEEP_DEADLINE, type Row } from '../../keyspace/rows/row.ts';
 import { BulksReply } from '../collections/bulks-reply.ts';
@@ -57,17 +57,22 @@ export function takeScoredBulks(view: View, row: Row, selection: Selection): rea
 
 function take(view: View, row: Row, selection: Selection, told: Told): Taken {
   const made = view.made(row);
-  if (made !== undefined) {
+  if (made?.cells.isBegun === true) {
     view.setWritten(row, rowType.SORTED_SET, made.cells, KEEP_DEADLINE);
     return made.answer as Taken;
   }
   const { range, skip, most } = selection;
   const set = new SortedSet(view.elements(row));
-  const limit = view.maySpanTicks ? view.mostInPlace(set.count, 2) : Infinity;
-  const isKnownLong = isUnbounded(range) && Math.min(most, set.count - skip) > limit;
-  const members = isKnownLong ? [] : set.list(range, Math.min(most, limit + 1), skip);
-  if (isKnownLong || members.length > limit)
-    throw new LongChange(row, (cells) => keepOthers(set, selection, told, cells), { visits: Infinity });
+  const limit = made === undefined && view.maySpanTicks ? view.mostInPlace(set.count, 2) : Infinity;
+  const mayBeLong = Math.min(most, set.count - skip) > limit;
+  const isKnownLong = mayBeLong && isUnbounded(range);
+  // Only a walk tells how many members a range has. The slices continue one that does not end soon.
+  const reach = mayBeLong ? Math.min(limit, LONG_ELEMENTS) : Infinity;
+  const members = isKnownLong ? [] : set.list(range, Math.min(most, reach + 1), skip);
+  if (isKnownLong || members.length > reach) {
+    const visits = isKnownLong || members.length > limit ? Infinity : members.length;
+    throw new LongChange(row, (cells) => keepOthers(set, selection, { told, limit }, cells), { visits });
+  }
   if (members.length === set.count && members.length > 1) view.remove(row);
   else for (const each of members) set.drop(each);
   view.removeIfEmpty(row);
@@ -78,9 +83,13 @@ function isUnbounded({ lower, upper }: TagRange): boolean {
   return lower === undefined && upper === undefined;
 }
 
-/** Makes a new sorted set of the members that are not selected. */
-function* keepOthers(set: SortedSet, { range, skip, most }: Selection, told: Told, cells: CellsAhead): Sliced<Taken> {
-  cells.begin();
+/** Makes a new sorted set of the members that are not selected, if more than `limit` are. */
+function* keepOthers(
+  set: SortedSet,
+  { range, skip, most }: Selection,
+  { told, limit }: { readonly told: Told; readonly limit: number },
+  cells: CellsAhead,
+): Sliced<Taken | undefined> {
   const members: Scored[] = [];
   const bulks = told === 'bulks' ? new BulksReply('array') : undefined;
   let count = 0;
@@ -96,8 +105,8 @@ function* keepOthers(set: SortedSet, { range, skip, most }: Selection, told: Tol
     if (told === 'members') members.push({ member: copyOf(memberOfOrder(key)), score: scoreOfOrder(key) });
     return ++count < most;
   });
-  if (first === undefined || last === undefined)
-    return bulks === undefined ? { count, members } : { count, members, bulks };
+  if (first === undefined || last === undefined || count <= limit) return undefined;
+  cells.begin();
   const [least, greatest] = range.reverse === true ? [last, first] : [first, last];
   for (const part of [{ upper: least }, { lower: keyAfter(greatest) }]) {
     const keep = (key: Uint8Array): void => addScored(cells, memberOfOrder(key), scoreOfOrder(key));
