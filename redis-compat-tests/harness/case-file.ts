@@ -29,7 +29,7 @@
  *     %together                about what a node has of its own (clients, MONITOR): in a cluster on connections to one node
  *     %one-node REASON         like `%together`, for what `emulate-standalone` does not hide either: not run with that
  *     %everywhere              in a cluster what connection b says, and every CONFIG SET, is said to all nodes, and the pushes
- *                              of b are those of all of them, in any order
+ *                              of b are those of all of them, in any order; after `=>`, each node's keep theirs
  *     %apart REASON            about what is not served in a cluster: not run there, and its replies are counted apart
  *     %needs COMMAND …         if the subject lacks one of the commands, the test fails and the table skips the case
  *     %only resp2 | resp3      otherwise a case runs in both

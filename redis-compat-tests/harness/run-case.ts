@@ -87,7 +87,7 @@ async function runStep(step: Step, side: Side, other: Side | undefined, nowMs: n
     case 'next':
       return (await side.connection(step.connection)).next();
     case 'push':
-      return side.takePushes(step.connection);
+      return side.takePushes(step);
     case 'until':
       return side.until(step.connection, words);
     case 'sleep':
@@ -218,9 +218,7 @@ export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset:
         forgiven(step, ports, verdictOf(compared, written, ...replies));
       // A push may still be on its way from another node, or wait for the expiry of a key.
       if (step.kind === 'push')
-        await comesTrue(
-          () => verdictOn([oracle?.pushesOf(step.connection), subject.pushesOf(step.connection)]) !== 'differs',
-        );
+        await comesTrue(() => verdictOn([oracle?.pushesOf(step), subject.pushesOf(step)]) !== 'differs');
       const [oracleReply, subjectReply] = await Promise.all([
         oracle === undefined ? undefined : runStep(step, oracle, subject, nowMs),
         runStep(step, subject, oracle, nowMs),

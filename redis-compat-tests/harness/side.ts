@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Step } from './case-file.ts';
 import { TestConnection, type Word } from './connection.ts';
+import { interleavedAs } from './interleaving.ts';
 import { leafBytes, show, type Tree } from './tree.ts';
 
 const BETWEEN_NODES_MS = 10;
@@ -170,14 +171,15 @@ export class Side {
     return (await this.connection(name)).silence(30);
   }
 
-  pushesOf(name: string): Tree {
-    const others = this.mirrors.flatMap(({ pushes }) => pushes).filter((push) => !isConfirmation(push));
-    return { kind: 'array', items: [...(this.connections.get(name)?.pushes ?? []), ...others] };
+  pushesOf({ connection, expected = '' }: Step): Tree {
+    const others = this.mirrors.map(({ pushes }) => pushes.filter((push) => !isConfirmation(push)));
+    const byNode = [this.connections.get(connection)?.pushes ?? [], ...others];
+    return { kind: 'array', items: interleavedAs(expected, byNode) ?? byNode.flat() };
   }
 
-  async takePushes(name: string): Promise<Tree> {
-    const connection = await this.connection(name);
-    const taken = this.pushesOf(name);
+  async takePushes(step: Step): Promise<Tree> {
+    const connection = await this.connection(step.connection);
+    const taken = this.pushesOf(step);
     for (const { pushes } of [connection, ...this.mirrors]) pushes.length = 0;
     return taken;
   }
