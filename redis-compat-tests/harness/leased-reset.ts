@@ -1,12 +1,15 @@
 /** Lets each case on three nodes begin under a lease on all keys. */
 
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { thresholds } from '../../src/repl/lease/lease-demand.ts';
 import type { Case } from './case-file.ts';
 import { commandOf, type Ports, Reset } from './run-case.ts';
 import { leafBytes, show } from './tree.ts';
 
 const DATABASES = 16;
 const MAX_WAIT_MS = 30_000;
+const PAUSE_MS = 200;
 /** A transaction that leaves nothing behind. */
 const DEMAND = ['DEL', 'lease:a', 'lease:b'];
 
@@ -34,8 +37,11 @@ export class LeasedReset extends Reset {
       if ('items' in keys && keys.items.length > 0) await this.send(holder, ['DEL', ...keys.items.map(leafBytes)]);
     }
     const untilMs = Date.now() + MAX_WAIT_MS;
+    let sent = 0;
     do {
       assert.ok(Date.now() < untilMs, 'no lease is opened');
+      // A case with many plain writes ends the lease, and the next one waits for seconds, however great the demand is.
+      if (sent++ > thresholds.wide) await sleep(PAUSE_MS);
       await this.send(holder, DEMAND);
     } while (!show(await this.send(holder, ['KV.EXPLAIN', ...DEMAND])).includes('holds a lease'));
   }
