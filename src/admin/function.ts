@@ -173,8 +173,9 @@ function load(view: View, args: Args, { server }: ServerContext): Reply {
     throw new CommandError(`ERR Library '${name}' already exists`);
   }
   const kept = codes.filter((each) => libraryName(each) !== name);
-  checkNames([...kept.map((each) => server.functions.inspect(each)), server.functions.inspect(code, false)]);
-  replaceLibraries(view, [...kept, code], server);
+  const wanted = [...kept, code];
+  checkNames(wanted.map((each) => server.functions.inspect(each, each !== code, view.long)));
+  replaceLibraries(view, wanted, server);
   return name;
 }
 
@@ -284,7 +285,7 @@ function restore(view: View, args: Args, { server }: ServerContext): Reply {
   const collision = codes.map(libraryName).find((name) => names.has(name));
   if (collision !== undefined && policy === 'APPEND') throw new CommandError(`ERR Library ${collision} already exists`);
   codes = [...codes.filter((code) => !names.has(libraryName(code))), ...restored];
-  checkNames(codes.map((code) => server.functions.inspect(code)));
+  checkNames(codes.map((code) => server.functions.inspect(code, true, view.long)));
   replaceLibraries(view, codes, server);
   return OK;
 }

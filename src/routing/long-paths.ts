@@ -7,8 +7,8 @@
  * in parts            its slices run, once all its keys are locked
  * ```
  *
- * A slow script or EXEC leaves its path in the same way, so that it stops only the node of its client. So does a command
- * with very many arguments that has no slices.
+ * A slow script, EXEC or FUNCTION LOAD leaves its path in the same way, so that it stops only the node of its client. So does
+ * a command with very many arguments that has no slices.
  */
 
 import { nextAtOnce } from '../commands/sliced.ts';

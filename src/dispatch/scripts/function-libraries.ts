@@ -18,7 +18,7 @@ import { Miss } from '../../keyspace/rows/miss.ts';
 import { SYSTEM_DATABASE } from '../../keyspace/rows/row-key.ts';
 import type { View } from '../../keyspace/rows/view.ts';
 import { CommandError } from '../../commands/errors.ts';
-import type { LibraryFunction, LuaHost } from './lua-host.ts';
+import type { LibraryFunction, LuaHost, TimedPath } from './lua-host.ts';
 import { parseShebang } from './shebang.ts';
 
 /** The row's key in the system database. */
@@ -156,14 +156,14 @@ export class FunctionLibraries {
   }
 
   /** Loads a library to see what it registers, and keeps nothing of it. Throws `CommandError`. */
-  inspect(code: Uint8Array, isStored = true): Library {
-    return this.compile(libraryName(code), code, isStored);
+  inspect(code: Uint8Array, isStored = true, path?: TimedPath): Library {
+    return this.compile(libraryName(code), code, isStored, path);
   }
 
-  private compile(name: string, code: Uint8Array, isStored: boolean): Library {
+  private compile(name: string, code: Uint8Array, isStored: boolean, path?: TimedPath): Library {
     const end = code.indexOf(0x0a);
     // The metadata line is replaced by an empty one, so that line numbers in errors are right.
-    const functions = this.lua().loadLibrary(code.subarray(end), isStored);
+    const functions = this.lua().loadLibrary(code.subarray(end), isStored, path);
     if (functions.length === 0) throw new CommandError('ERR No functions registered');
     return { name, code: code.slice(), functions };
   }

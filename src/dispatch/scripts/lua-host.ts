@@ -57,6 +57,8 @@ export interface Script {
   readonly chunk: Chunk;
 }
 
+export type TimedPath = Pick<ScriptWorld, 'checkTime'>;
+
 /** Arguments of a command, as bytes or as latin1 text. */
 type Words = readonly (string | Uint8Array)[];
 
@@ -217,9 +219,10 @@ export class LuaHost {
 
   /**
    * Runs the code of a library, and returns the functions that it registers. Throws `CommandError`. `isStored`: it was
-   * accepted before, perhaps by a version that knew fewer errors; so it sees all globals.
+   * accepted before, perhaps by a version that knew fewer errors; so it sees all globals. `path` may end the run, as it
+   * may a slow script.
    */
-  loadLibrary(code: Uint8Array, isStored = false): LibraryFunction[] {
+  loadLibrary(code: Uint8Array, isStored = false, path?: TimedPath): LibraryFunction[] {
     const chunk = this.chunkOf(code, true, 'ERR Error compiling function');
     const registered: LibraryFunction[] = [];
     let isLoading = true;
@@ -229,6 +232,7 @@ export class LuaHost {
       0,
       isStored ? this.options : { ...this.options, limitMs: () => LOAD_LIMIT_MS },
     );
+    state.watch.begin({ mayRest: false, checkTime: (nowUs) => path?.checkTime?.(nowUs) });
     const loading = loadingGlobals(() => state, this.version, register, isStored ? this.globals : undefined);
     const loaded: LuaRun = {
       world: undefined,
