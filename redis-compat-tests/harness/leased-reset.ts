@@ -18,8 +18,15 @@ export function needsRegisters({ steps }: Case): boolean {
   return steps.some(({ words }) => /^FLUSH|^DEBUG OBJECT/.test(commandOf(words)));
 }
 
+/** Also looks into scripts and raw requests. */
+function usesOtherDatabases({ steps }: Case): boolean {
+  return steps.some(({ words }) => words.some((word) => /select|move|copy|swapdb/i.test(word.toString('latin1'))));
+}
+
 export class LeasedReset extends Reset {
   private readonly subjects: readonly number[];
+  /** The databases from this one on are empty. Asking about all of them takes longer than most cases. */
+  private used = DATABASES;
 
   constructor(ports: Ports) {
     super(ports);
@@ -27,15 +34,16 @@ export class LeasedReset extends Reset {
   }
 
   /** The first connection of a case goes to the first node, which must relay if the second has the lease. */
-  override async run(): Promise<void> {
-    await super.run();
+  override async run(next: Case): Promise<void> {
+    await super.run(next);
     const holder = this.subjects[1] as number;
-    for (let database = DATABASES - 1; database >= 0; database--) {
+    for (let database = this.used - 1; database >= 0; database--) {
       await this.send(holder, ['SELECT', String(database)]);
       if (show(await this.send(holder, ['DBSIZE'])) === ':0') continue;
       const keys = await this.send(holder, ['KEYS', '*']);
       if ('items' in keys && keys.items.length > 0) await this.send(holder, ['DEL', ...keys.items.map(leafBytes)]);
     }
+    this.used = usesOtherDatabases(next) ? DATABASES : 1;
     const untilMs = Date.now() + MAX_WAIT_MS;
     let sent = 0;
     do {

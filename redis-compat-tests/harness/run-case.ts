@@ -119,7 +119,7 @@ export class Reset {
     this.subject = ports.subjects[0] as number;
   }
 
-  async run(): Promise<void> {
+  async run(_next: Case): Promise<void> {
     const words = [
       ['CLIENT', 'UNPAUSE'],
       ['CONFIG', 'SET', 'requirepass', ''],
@@ -197,7 +197,7 @@ function notServed(step: Step): Outcome {
 
 /** Runs one case in one protocol. Returns an outcome for each step. */
 export async function runCase(entry: Case, protocol: 2 | 3, ports: Ports, reset: Reset): Promise<Outcome[]> {
-  await reset.run();
+  await reset.run(entry);
   const written = entry.from !== undefined;
   const nowMs = Date.now();
   const isCluster = ports.subjects.length > 1;
