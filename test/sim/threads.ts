@@ -3,6 +3,7 @@
  * Jobs and results pass through a structured clone as in worker_threads, so that what cannot cross is noticed.
  */
 
+import type { TouchJob } from '../../src/engine/memtable/memory-ahead.ts';
 import type { Disk, Thread, Threads } from '../../src/env/env.ts';
 import { reviveThrown, shapeThrown } from '../../src/env/threads.ts';
 import type { EventLoop, Life } from './event-loop.ts';
@@ -19,6 +20,12 @@ function loadModule(moduleUrl: string): Promise<JobFunction> {
     modules.set(moduleUrl, loading);
   }
   return loading;
+}
+
+/** Touching memory in advance changes nothing but real time, and most of a simulated node's memtable is never used. */
+function withoutPages(job: unknown): unknown {
+  const touch = job as Partial<TouchJob> | undefined;
+  return touch?.kind === 'touch' ? { ...touch, to: touch.from } : job;
 }
 
 /** Longest wait before and after a job, in microseconds of virtual time. */
@@ -48,7 +55,7 @@ export class SimThreads implements Threads {
       await this.#delay();
       if (stopped) throw closed();
       try {
-        return structuredClone(runJob(job, this.#disk, () => stopped));
+        return structuredClone(runJob(withoutPages(job), this.#disk, () => stopped));
       } catch (error) {
         throw reviveThrown(structuredClone(shapeThrown(error)));
       } finally {

@@ -35,6 +35,7 @@
 
 import { crc32c } from '@node-rs/crc32';
 import { assert } from '../../util/assert.ts';
+import { endLoan } from '../../util/loans.ts';
 
 export const FILE_HEADER_BYTES = 32;
 export const GROUP_HEADER_BYTES = 32;
@@ -159,6 +160,7 @@ export class Arena {
   /** Gives up the memory for another arena; this one cannot be read any more. */
   release(): SharedArrayBuffer {
     const memory = this.buffer;
+    endLoan(this.bytes, 0, this.end);
     this.buffer = NO_MEMORY;
     this.bytes = NO_BYTES;
     this.words = NO_WORDS;

@@ -7,7 +7,6 @@
  */
 
 import { IndexMemory } from './memtable.ts';
-import { endLoan } from '../../util/loans.ts';
 
 /** Spare arenas kept: as many as are frozen at once when writers are being delayed. */
 const MAX_SPARE = 4;
@@ -46,7 +45,6 @@ export class ArenaPool {
   }
 
   give({ arena, index }: { readonly arena: SharedArrayBuffer; readonly index: IndexMemory }): void {
-    endLoan(new Uint8Array(arena));
     if (arena.byteLength === this.#capacity && this.#spare.length < MAX_SPARE) this.#spare.push(arena);
     this.#spareIndex = index;
   }
