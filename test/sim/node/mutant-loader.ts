@@ -3,7 +3,7 @@
  * their own, but the simulation has no threads.
  */
 
-import type { LoadHook } from 'node:module';
+import type { LoadFnOutput, LoadHook } from 'node:module';
 
 export interface Patch {
   readonly file: string;
@@ -13,20 +13,23 @@ export interface Patch {
   readonly also?: Omit<Patch, 'also'>;
 }
 
-let patches: readonly Omit<Patch, 'also'>[] = [];
+let registered: Patch;
 
 /** Called by node:module with what `register` was given. */
-export function initialize({ also, ...patch }: Patch): void {
-  patches = also === undefined ? [patch] : [patch, also];
+export function initialize(patch: Patch): void {
+  registered = patch;
 }
 
-export const load: LoadHook = async (url, context, nextLoad) => {
-  const loaded = await nextLoad(url, context);
+export const load: LoadHook = async (url, context, nextLoad) =>
+  patchedModule(url, await nextLoad(url, context), registered);
+
+export function patchedModule(url: string, loaded: LoadFnOutput, patch: Patch): LoadFnOutput {
+  const patches = patch.also === undefined ? [patch] : [patch, patch.also];
   const fitting = patches.filter(({ file }) => url.endsWith(`/src/${file}`));
   if (fitting.length === 0) return loaded;
   const source = String(loaded.source instanceof Uint8Array ? Buffer.from(loaded.source) : loaded.source);
   return { ...loaded, source: fitting.reduce(patched, source) };
-};
+}
 
 /** The source with the patch made. Throws where it does not fit. */
 export function patched(source: string, { file, find, replace }: Omit<Patch, 'also'>): string {

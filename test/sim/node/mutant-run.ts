@@ -2,10 +2,15 @@
 
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { register } from 'node:module';
-import type { Patch } from './mutant-loader.ts';
+import modules, { type LoadFnOutput, register } from 'node:module';
+import { type Patch, patchedModule } from './mutant-loader.ts';
 import { ROOT, SIMULATION_FLAGS } from '../../check/steps.ts';
 import { STEP_VARIABLE } from '../../adequacy/measured.ts';
+
+type Load = (url: string, context: object, nextLoad: (url: string, context: object) => LoadFnOutput) => LoadFnOutput;
+
+/** Node.js 20 has only hooks on another thread, with which loading the product takes seconds longer. */
+const { registerHooks } = modules as { readonly registerHooks?: (hooks: { load: Load }) => void };
 
 let applied: readonly Patch[] = [];
 
@@ -36,7 +41,8 @@ function registerPatch(loader: string, data: Patch): void {
   for (const { file } of [data, data.also ?? data]) {
     if (!existsSync(`${ROOT}src/${file.replace(/js$/, 'ts')}`)) throw new Error(`the patched file ${file} is gone`);
   }
-  register<Patch>(new URL(loader, import.meta.url), { data });
+  if (registerHooks === undefined) register<Patch>(new URL(loader, import.meta.url), { data });
+  else registerHooks({ load: (url, context, nextLoad) => patchedModule(url, nextLoad(url, context), data) });
 }
 
 /** Has the product divide its keys into fewer slots. Must be called before anything of `src/` is loaded. The last call counts. */
