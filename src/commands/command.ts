@@ -164,6 +164,8 @@ export interface Blocking {
   readyInMs?(view: View, args: Args): number | undefined;
   /** Whether `readyInMs` can return a time for these arguments. A cluster has no view to ask it with, and polls. */
   dependsOnTime?(args: Args): boolean;
+  /** The name of its consumer group, in which each new entry of a stream goes to only one waiter. */
+  group?(args: Args): string | undefined;
   /** The command that puts back what this reply took from the key at argument i, for a client that is gone. */
   undo?(args: Args, i: number, reply: Reply): Args | undefined;
 }

@@ -13,7 +13,8 @@
  * - No wake-up is lost: a row is polled whenever it may have changed without a notice (repl/feeds/row-watch.ts), and
  *   again after a poll or a try that failed. While nothing changes, a row is not polled regularly.
  * - At one node the waiters of a row are tried in order of arrival; there is no order between nodes. A new command
- *   first tries its rows out of turn, like one that does not block.
+ *   first tries its rows out of turn, like one that does not block. XREADGROUP with CLAIM may be served out of turn too,
+ *   since it must look for idle entries even if the waiters before it have found nothing.
  * - XREAD and XREADGROUP first read all their streams at once, as without BLOCK, unless some have no majority.
  * - An element is taken only for a client that was connected when it was asked for. If the client has gone when the
  *   element arrives, a second change puts it back at the end where it was (put-back.ts). It is lost only if this node
@@ -102,7 +103,7 @@ export class ClusterWaits implements SharedWaits {
   private readonly relayed = new Set<Waiter>();
   private readonly startingPoints = new StartingPoints();
   private readonly passes: WaitPasses;
-  /** The pops that a pass is trying, with the row of that pass. */
+  /** The pops and the consumers of groups that a pass is trying, with the row of that pass. */
   private readonly inTurn = new Map<Waiter, RowName>();
   /** The tries, and the writes that put an element back. */
   private readonly underWay = new Set<Promise<unknown>>();
@@ -437,7 +438,12 @@ export class ClusterWaits implements SharedWaits {
   }
 
   private async serveInOrder(row: RowName, waiters: Iterable<Waiter>): Promise<void> {
+    const emptyGroups = new Set<string>();
     for (const waiter of waiters) {
+      const { blocks, args } = waiter;
+      const group = blocks.group?.(args);
+      // An entry that is added during this pass belongs to the group's first waiter, which the next pass tries again.
+      if (group !== undefined && emptyGroups.has(group) && blocks.dependsOnTime?.(args) !== true) continue;
       await this.server.pause.over();
       // As in Redis, the key that was filled first serves its waiters first. A pass that waits has no try, so there is no cycle.
       const earlier = this.inTurn.get(waiter);
@@ -449,12 +455,14 @@ export class ClusterWaits implements SharedWaits {
         continue;
       }
       this.beginTry(waiter);
-      if (isConsumed(waiter.blocks)) this.inTurn.set(waiter, row);
+      if (isConsumed(blocks) || group !== undefined) this.inTurn.set(waiter, row);
       const mayHaveMore = await this.tryWord(waiter, row, at, false);
       this.inTurn.delete(waiter);
       this.rest(waiter);
+      if (mayHaveMore) continue;
       // A list or sorted set has nothing for the other waiters either. Readers of a stream may wait at other ids.
-      if (!mayHaveMore && isConsumed(waiter.blocks)) return;
+      if (isConsumed(blocks)) return;
+      if (group !== undefined) emptyGroups.add(group);
     }
   }
 

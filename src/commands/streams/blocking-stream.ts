@@ -2,6 +2,7 @@
 
 import { rowType } from '../../keyspace/rows/head.ts';
 import type { View } from '../../keyspace/rows/view.ts';
+import { latin1 } from '../../util/bytes.ts';
 import { Args } from '../args.ts';
 import type { Blocking, Command } from '../command.ts';
 import { ErrorReply, MapReply, type Reply } from '../reply.ts';
@@ -81,6 +82,11 @@ function lastIdIn(info: Reply): string {
   return typeof found === 'string' ? found : '0-0';
 }
 
+function groupName(args: Args): string | undefined {
+  const { group } = readOptions(args);
+  return group && latin1(args.at(group.nameAt));
+}
+
 const READ: Blocking = { type: rowType.STREAM, timeoutMs, only, waitWords, waitWordsInCluster };
 
 const READ_GROUP: Blocking = {
@@ -89,6 +95,7 @@ const READ_GROUP: Blocking = {
   only,
   readyInMs: nextClaimInMs,
   dependsOnTime: (args) => readOptions(args).claimIdleMs !== undefined,
+  group: groupName,
   gone: () => new ErrorReply(GONE),
   failed: (error) => (error.message.startsWith('NOGROUP ') ? new ErrorReply(GROUP_GONE) : error),
 };
