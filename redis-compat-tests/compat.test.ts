@@ -2,7 +2,8 @@
  * Every case of `cases/` against a real redis-server and against Kvorum, in RESP2 and in RESP3. With
  * KVORUM_COMPAT_SELF=1 the subject is a second redis-server: what differs then is a fault of the case.
  * With KVORUM_TEST_NODES=3 it is a cluster of three nodes, and with KVORUM_LEASED_NODES=3 one under a lease.
- * With KVORUM_EMULATING_NODES=3 the nodes run with `emulate-standalone`. KVORUM_COMPAT_FILES=A,B runs only these files.
+ * With KVORUM_EMULATING_NODES=3 the nodes run with `emulate-standalone`. KVORUM_COMPAT_FILES=A,B runs only these files,
+ * and KVORUM_COMPAT_PROTOCOL=2 only RESP2.
  */
 
 import assert from 'node:assert/strict';
@@ -22,6 +23,8 @@ const SELF = process.env['KVORUM_COMPAT_SELF'] === '1';
 const LEASED_NODES = process.env['KVORUM_LEASED_NODES'];
 const EMULATING_NODES = process.env['KVORUM_EMULATING_NODES'];
 const FILES = process.env['KVORUM_COMPAT_FILES']?.split(',') ?? [undefined];
+const PROTOCOL = process.env['KVORUM_COMPAT_PROTOCOL'];
+const PROTOCOLS = ([2, 3] as const).filter((protocol) => PROTOCOL === undefined || PROTOCOL === String(protocol));
 const NODES = Number(LEASED_NODES ?? EMULATING_NODES ?? process.env['KVORUM_TEST_NODES'] ?? 1);
 
 function runsNow(entry: Case, protocol: 2 | 3): boolean {
@@ -38,6 +41,7 @@ function casesOf(only: string | undefined): Map<string, Case[]> {
 }
 
 describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
+  assert.ok(PROTOCOLS.length > 0, `there is no protocol '${PROTOCOL}'`);
   let servers: Servers;
   let reset: Reset;
 
@@ -61,7 +65,7 @@ describe('compatibility with redis-server', needs('redis-server 7.0'), () => {
     });
 
   for (const [file, cases] of FILES.flatMap((only) => [...casesOf(only)])) {
-    for (const protocol of [2, 3] as const) {
+    for (const protocol of PROTOCOLS) {
       test(`${file}, RESP${protocol}`, async (context) => {
         for (const entry of cases.filter((candidate) => runsNow(candidate, protocol)))
           await context.test(entry.title, async () => {

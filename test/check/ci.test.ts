@@ -31,20 +31,32 @@ void test('every step of the fixed set is required, and it covers the protocols 
 });
 
 void test('the simulations take seeds from the commit, which the names of their steps show', () => {
-  const [own, other] = [namesOf('ci'), namesOf('ci', { commit: 'f'.repeat(40) })];
-  assert.deepEqual(
-    own.filter((name) => !other.includes(name)),
-    [
-      'test/sim/main --combined --slots 64 --seeds 10 --seed 1000000255',
-      'test/sim/main --combined --one-failure --slots 64 --seeds 6 --seed 1000000255',
-      'test/sim/archive/main --seeds 4 --seed 1000000255',
-    ],
-  );
+  const [own, other] = [namesOf('deeper'), namesOf('deeper', { commit: 'f'.repeat(40) })];
+  assert.deepEqual(own.filter((name) => !other.includes(name)).toSorted(), [
+    'test/sim/archive/main --seeds 4 --seed 1000000255',
+    'test/sim/main --combined --one-failure --slots 64 --seeds 6 --seed 1000000255',
+    'test/sim/main --combined --slots 64 --seeds 10 --seed 1000000255',
+  ]);
+});
+
+void test('successive commits have the same deeper steps, and begin with each of them', () => {
+  const all = namesOf('deeper').toSorted();
+  const orders = all.map((_, i) => namesOf('deeper', { count: HISTORY.count + i }));
+  for (const order of orders) assert.deepEqual(order.toSorted(), all);
+  assert.deepEqual(new Set(orders.map(([first]) => first)), new Set(all));
+});
+
+void test('the fixed set and the deeper steps together compare both protocols on three nodes and under a lease', () => {
+  const steps = ['ci', 'deeper'].flatMap((set) => stepsOf(set, () => HISTORY));
+  for (const path of ['KVORUM_TEST_NODES', 'KVORUM_LEASED_NODES']) {
+    const protocols = steps.filter(({ env }) => env?.[path] === '3').map(({ env }) => env?.['KVORUM_COMPAT_PROTOCOL']);
+    assert.deepEqual(new Set(protocols), new Set(['2', '3']), path);
+  }
 });
 
 void test('successive commits have every test file', () => {
   const shares = Array.from({ length: SHARES }, (_, i) => namesOf('changed', { count: HISTORY.count + i }));
-  const chosen = new Set([...namesOf('quick'), ...namesOf('ci'), ...shares.flat()]);
+  const chosen = new Set([...namesOf('quick'), ...namesOf('ci'), ...namesOf('deeper'), ...shares.flat()]);
   assert.deepEqual(
     testFiles().filter((file) => !chosen.has(file)),
     [],
@@ -62,7 +74,7 @@ void test('changed files come newest first, in turns with the share, unless an e
 
 void test('no changed file is missing, however many there are', () => {
   const changed = testFiles().map((file) => `${file}.ts`);
-  const chosen = [...namesOf('quick'), ...namesOf('ci'), ...namesOf('changed', { changed })];
+  const chosen = ['quick', 'ci', 'deeper', 'changed'].flatMap((set) => namesOf(set, { changed }));
   assert.deepEqual(chosen.filter((name) => name.endsWith('.test')).toSorted(), testFiles());
 });
 

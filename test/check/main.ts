@@ -14,10 +14,11 @@ import { describeSuites } from './suites.ts';
 
 const HELP = `npm test              the tour of all features, and the fast test files
 npm test -- TEXT ...  the test files whose paths contain a text, without their long tests
-npm run check -- quick|ci|changed|short|full|SUITE|TEXT ... [options]
+npm run check -- quick|ci|deeper|changed|short|full|SUITE|TEXT ... [options]
 
   quick             the suite lint, and npm test
-  ci                what .ci/run must pass after quick: a fixed set, and simulations on seeds that come from the commit
+  ci                the fixed set that .ci/run must pass after quick
+  deeper            what .ci/run runs next: further comparisons with Redis, long simulations, and seeds that come from the commit
   changed           the other test files that have changed since the last release, newest first, and one of ${SHARES} shares of all
   short             all test files, without their long tests
   full              all suites:
@@ -55,7 +56,7 @@ const { values, positionals } = commandLine(
 );
 
 function chosenSteps(): Step[] {
-  if (!values.short && positionals.length === 0) refuse('name quick, ci, changed, short, full or a suite');
+  if (!values.short && positionals.length === 0) refuse('name quick, ci, deeper, changed, short, full or a suite');
   const stepsFor = (name: string): Step[] => (values.short ? shortTests(name) : stepsOf(name));
   const unknown = positionals.find((name) => stepsFor(name).length === 0);
   if (unknown !== undefined) refuse(`no step matches ${unknown}`);

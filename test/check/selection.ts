@@ -1,7 +1,7 @@
 /** Which steps the words of a command line choose. */
 
 import { LAST_RELEASE } from '../released/release.ts';
-import { changedAndShare, fixedSteps } from './ci.ts';
+import { changedAndShare, deeperSteps, fixedSteps } from './ci.ts';
 import { inRunningOrder, usualSeconds } from './durations.ts';
 import { type History, readHistory } from './history.ts';
 import { ROOT, type Step, testFiles, testStep } from './steps.ts';
@@ -37,16 +37,17 @@ export function shortTests(text: string): Step[] {
   return inRunningOrder(files.map((file) => testStep(file)));
 }
 
-/** The changed files and the commit's share, among those that neither the fixed set nor `npm test` has. */
+/** The changed files and the commit's share, among those that no earlier part of `.ci/run` has. */
 function changedSteps(history: History): Step[] {
-  const taken = new Set([...quickTests(), ...fixedSteps(history)].map(({ name }) => name));
+  const taken = new Set([...quickTests(), ...fixedSteps(), ...deeperSteps(history)].map(({ name }) => name));
   const others = shortTests('').filter(({ name }) => !taken.has(name));
   return changedAndShare(others, history);
 }
 
 /** Returns the steps of a set that the help names, or of a suite. Any other name chooses the steps whose names contain it. */
 export function stepsOf(name: string, history = (): History => readHistory(ROOT, LAST_RELEASE)): Step[] {
-  if (name === 'ci') return fixedSteps(history());
+  if (name === 'ci') return fixedSteps();
+  if (name === 'deeper') return deeperSteps(history());
   if (name === 'changed') return changedSteps(history());
   if (name === 'quick') return [...stepsOf('lint'), ...quickTests()];
   if (name === 'short') return shortTests('');
