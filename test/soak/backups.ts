@@ -13,7 +13,7 @@ import { startKvorum } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { PASSWORD } from './client.ts';
 import { BALANCES, type Payments } from './payments.ts';
-import type { Site } from './site.ts';
+import { ELSEWHERE, type Site } from './site.ts';
 import { RespSimple } from '../support/resp-decoder.ts';
 
 const KEPT_MS = 300_000;
@@ -137,7 +137,7 @@ export class Backups {
     const { site } = this;
     const directory = join(site.directory, 'restored');
     await site.tool(['restore', ...this.place, ...words, '--dir', directory], []);
-    const server = await startKvorum({ main: site.main, directory, ownsDirectory: true });
+    const server = await startKvorum({ main: site.main, directory, ownsDirectory: true, launcher: ELSEWHERE });
     const client = await RawClient.connect(server);
     assert.deepEqual(await client.call('AUTH', 'app', PASSWORD), new RespSimple('OK'));
     this.payments.audit(await client.call(...BALANCES), fromMs, untilMs);

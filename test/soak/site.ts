@@ -24,6 +24,12 @@ const DIRECTIVES = `--cluster-enabled yes --cluster-secret soak --requirepass ${
 /** The veteran fills this budget within minutes. Below it, garbage would be collected in vain. An I/O thread may take half of what is added. */
 const VETERAN_MIB = { budget: 320, forEachThread: 64 };
 
+/**
+ * A program that never reaches the cluster, such as a restore into a directory, would run on another computer. Here it shares
+ * the cores with the nodes, so it runs at a lower priority.
+ */
+export const ELSEWHERE = ['nice', '-n', '10'] as const;
+
 const TOOL_TIMEOUT_MS = 600_000;
 const HEALING_MS = 180_000;
 
@@ -152,7 +158,9 @@ export class Site {
   }
 
   async run(words: readonly string[]): Promise<Finished> {
-    const finished = await runProgram(process.execPath, [this.main, ...words], { timeoutMs: TOOL_TIMEOUT_MS });
+    const command = [process.execPath, this.main, ...words] as const;
+    const [program, ...rest] = words.includes('--server') ? command : ([...ELSEWHERE, ...command] as const);
+    const finished = await runProgram(program, rest, { timeoutMs: TOOL_TIMEOUT_MS });
     const { code, stdout, stderr } = finished;
     const line = words.filter((word) => !this.login.includes(word)).join(' ');
     this.timeline.append('tools', `${new Date().toISOString()} kvorum ${line}: exit code ${code}\n${stdout}${stderr}`);
