@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { defaultCollectorOptions } from '../../src/engine/blob/collector.ts';
 import { cpuUs, residentBytes } from '../bench/process-cpu.ts';
-import { markdownTable, quantile } from '../bench/statistics.ts';
+import { fixed, markdownTable, quantile } from '../bench/statistics.ts';
 import { infoCounter } from '../support/counters.ts';
 import { until } from '../support/until.ts';
 import type { Application } from './application.ts';
+import { fixedWorkUs } from './machine-speed.ts';
 import { type Allowance, type Point, trendOf } from './trend.ts';
 
 const INTERVAL_MS = 5_000;
@@ -27,6 +28,8 @@ const ALLOWANCES = {
   'disk, MiB': { amount: 16, share: 0.25 },
   tombstones: { amount: 300, share: 0.5 },
   'CPU for a command, µs': { amount: 0, share: 0.4 },
+  // This is the machine's speed, which only helps to explain a failure.
+  'CPU for fixed work, µs': { amount: Infinity, share: 0 },
 } as const satisfies Record<string, Allowance>;
 
 type Sample = Record<keyof typeof ALLOWANCES | 'p50, ms' | 'p99, ms', number>;
@@ -79,7 +82,7 @@ export class Resources {
       return { name, ...trendOf(points, allowance) };
     });
     const rows = trends.map(({ name, usual, perHour, growth, limit }) =>
-      [name].concat([usual, perHour, growth, limit].map((figure) => figure.toFixed(1))),
+      [name].concat([usual, perHour, growth, limit].map((figure) => fixed(figure, 1))),
     );
     return {
       table: markdownTable(['resource', 'median', 'slope per hour', 'growth', 'allowed'], rows),
@@ -107,6 +110,7 @@ export class Resources {
       'disk, MiB': veteran.usedBytes / MIB,
       tombstones: infoCounter(info, 'tombstones'),
       'CPU for a command, µs': (this.last.usedUs - before.usedUs) / (this.last.commands - before.commands),
+      'CPU for fixed work, µs': fixedWorkUs(),
     };
   }
 }
